@@ -210,7 +210,8 @@ mod tests {
 
     #[test]
     fn failure_stops_only_its_client() -> Result<()> {
-        let (mut bench, mut order) = (Bench::new(false)?, String::new());
+        let mut bench = Bench::new(false)?;
+        let mut order = String::new();
         bench.in_turns("case", Contestant::all(&Client::ALL[..4]), |one| {
             order.push_str(&one.name[..1]);
             (one.client != Client::Java).then(Figures::default).context("no JVM")
@@ -222,7 +223,8 @@ mod tests {
 
     #[test]
     fn rounds_are_shuffled_but_the_rows_keep_their_order() -> Result<()> {
-        let (mut bench, mut order) = (Bench::new(false)?, Vec::new());
+        let mut bench = Bench::new(false)?;
+        let mut order = Vec::new();
         bench.rng = SmallRng::seed_from_u64(1);
         let contestants =
             Client::ALL[..3].iter().map(|client| Contestant::new(*client, 100)).collect();
@@ -241,11 +243,13 @@ mod tests {
 
     #[test]
     fn only_a_peer_far_behind_in_each_figure_is_screened_out() -> Result<()> {
-        let (mut bench, mut order) = (Bench::new(false)?, String::new());
+        let mut bench = Bench::new(false)?;
+        let mut order = String::new();
         bench.columns = &[("rec_per_s", ""), ("cpu_us_per_rec", "")];
         bench.in_turns("case", Contestant::screened(Contestant::all(&Client::ALL[..4])), |one| {
             order.push_str(&one.name[..1]);
-            let (mut figures, at) = (Figures::default(), one.client as usize);
+            let mut figures = Figures::default();
+            let at = one.client as usize;
             figures.set("rec_per_s", [90.0, 9.0, 5.0, 1.0][at]);
             figures.set("cpu_us_per_rec", [0.1, 1.0, 1.6, 1.4][at]);
             Ok(figures)

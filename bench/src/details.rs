@@ -34,7 +34,8 @@ pub fn table(section: &Section, results: &Results) -> String {
         "---:|".repeat(headings.len())
     );
     for case in results.cases() {
-        let (clients, mut label) = (results.clients(case), case);
+        let clients = results.clients(case);
+        let mut label = case;
         let mut row = |name: &str, columns: usize, values: &dyn Fn(&str) -> Vec<f64>| {
             _ = write!(
                 table,

@@ -34,8 +34,8 @@ pub struct Panel<'a> {
 /// Draws the panels, two side by side. The bars start at zero.
 pub fn svg(panels: &[Panel<'_>]) -> String {
     let rows = panels.iter().map(|panel| panel.bars.len()).max().unwrap_or(0);
-    let (panel_width, panel_height) =
-        (WIDTH / panels.len().min(2) as f64, TOP + ROW * rows as f64 + 10.0);
+    let panel_width = WIDTH / panels.len().min(2) as f64;
+    let panel_height = TOP + ROW * rows as f64 + 10.0;
     let height = panel_height * panels.len().div_ceil(2) as f64;
     let mut out = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
@@ -43,12 +43,14 @@ pub fn svg(panels: &[Panel<'_>]) -> String {
          class=\"ground\" width=\"{WIDTH}\" height=\"{height}\"/>\n"
     );
     for (at, Panel { title, bars }) in panels.iter().enumerate() {
-        let (x, y) = (panel_width * (at % 2) as f64, panel_height * (at / 2) as f64);
+        let x = panel_width * (at % 2) as f64;
+        let y = panel_height * (at / 2) as f64;
         let longest = bars.iter().map(|bar| bar.1).fold(f64::MIN_POSITIVE, f64::max);
         let names = 30.0 + LETTER * bars.iter().map(|bar| bar.0.len()).max().unwrap_or(0) as f64;
         text(&mut out, x + 20.0, y + 30.0, "title", title);
         for (row, (client, value)) in bars.iter().enumerate() {
-            let (left, top) = (x + names, y + TOP + ROW * row as f64);
+            let left = x + names;
+            let top = y + TOP + ROW * row as f64;
             let width = ((panel_width - names - NUMBER) * value / longest).max(1.0);
             let class = if is_peer(client) { "peer" } else { "ours" };
             text(&mut out, left - 10.0, top + 15.0, "end", client);

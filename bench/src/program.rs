@@ -173,7 +173,8 @@ impl Ended {
 /// Returns the text of a pipe, and when it began.
 fn collect(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<(String, Instant)> {
     thread::spawn(move || {
-        let (mut bytes, mut began_at) = (Vec::new(), Instant::now());
+        let mut bytes = Vec::new();
+        let mut began_at = Instant::now();
         if let Some(mut pipe) = pipe {
             // Ignore errors: the part before them is still useful.
             _ = pipe.by_ref().take(1).read_to_end(&mut bytes);

@@ -71,7 +71,8 @@ fn to_frame(line: &[u8]) -> Bytes {
 fuzz_target!(|data: &[u8]| {
     let mut authenticator = SaslServerAuthenticator::new(Arc::clone(&LISTENER));
     let mut context = LoginContext { now: Instant::now(), now_ms: 0, credentials: &OneUser };
-    let (mut first_user, mut has_failed) = (None, false);
+    let mut first_user = None;
+    let mut has_failed = false;
     for frame in data.split(|byte| *byte == b'\n').map(to_frame) {
         context.now += Duration::from_secs(1);
         let was_logged_in = authenticator.user().is_some();

@@ -52,7 +52,8 @@ pub fn convert(schema: &ParsedSchema, payload: &[u8]) -> Vec<Vec<u8>> {
 }
 
 fn decode(decoder: &JsonDecoder, payload: &[u8]) -> Result<Vec<u8>> {
-    let (mut record, mut out) = (ConsumerRecord::new("t", 0, 0), Vec::new());
+    let mut record = ConsumerRecord::new("t", 0, 0);
+    let mut out = Vec::new();
     record.value = Some(payload.to_vec().into());
     let poll = pin!(decoder.decode(&record, Part::Value, &mut out))
         .poll(&mut Context::from_waker(Waker::noop()));

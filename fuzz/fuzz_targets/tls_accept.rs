@@ -14,11 +14,11 @@ use milena_server_security::{CertificateAuthority, ListenerSettings, ServerTls};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
 static ENDS: LazyLock<(ServerTls, [Arc<ClientConfig>; 2])> = LazyLock::new(|| {
-    let (ca, other_ca) =
-        (CertificateAuthority::new().unwrap(), CertificateAuthority::new().unwrap());
+    let ca = CertificateAuthority::new().unwrap();
+    let other_ca = CertificateAuthority::new().unwrap();
     let ssl = |issuer: &CertificateAuthority, version| {
-        let (mut ssl, identity) =
-            (SslSettings::default(), issuer.issue("CN=a", &["localhost"]).unwrap());
+        let mut ssl = SslSettings::default();
+        let identity = issuer.issue("CN=a", &["localhost"]).unwrap();
         ssl.set("ssl.keystore.key", identity.key.expose()).unwrap();
         ssl.set("ssl.keystore.certificate.chain", &identity.certificate).unwrap();
         ssl.set("ssl.truststore.certificates", ca.certificate()).unwrap();
@@ -58,7 +58,8 @@ fuzz_target!(|data: &[u8]| {
     )
     .unwrap()
     .into();
-    let (mut server, mut reply) = (accept(), Vec::new());
+    let mut server = accept();
+    let mut reply = Vec::new();
     for flight in 0..2 {
         let mut sent = exchange(&mut client, &reply);
         for &[high, low, bits] in

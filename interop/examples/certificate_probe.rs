@@ -52,12 +52,14 @@ fn peer_server() -> Result<ServerConnection> {
 
 /// Returns the user as which a broker logs the peer in.
 fn check_client() -> Result<String> {
-    let (mut listener, mut peer) = (ListenerSettings::default(), SslSettings::default());
+    let mut listener = ListenerSettings::default();
+    let mut peer = SslSettings::default();
     listener.set("ssl.client.auth", "required")?;
     listener.set("ssl.truststore.location", "trusted.pem")?;
     listener.set("ssl.keystore.location", "broker.pem")?;
     peer.accepts_any_certificate = true;
-    let (tls, mut client) = (listener.open_tls()?, peer.client_config()?);
+    let tls = listener.open_tls()?;
+    let mut client = peer.client_config()?;
     Arc::make_mut(&mut client).client_auth_cert_resolver = peer_identity()?;
     let mut server = ServerConnection::new(tls.config())?;
     shake_hands(client, &mut server)?;

@@ -64,7 +64,8 @@ async fn respond(
                 .transpose()?;
             response["value"] = encoder.schema().read_avro::<Typed>(&data, reader.as_ref())?.0;
         }
-        let (mut record, printed) = (ConsumerRecord::new("t", 0, 0), json.insert(Vec::new()));
+        let mut record = ConsumerRecord::new("t", 0, 0);
+        let printed = json.insert(Vec::new());
         record.value = Some(data.into());
         JsonDecoder::local(encoder.schema().clone(), None)?
             .decode(&record, Part::Value, printed)

@@ -113,7 +113,8 @@ impl Client {
         // One installation at a time, because each one can use all processors.
         static PREPARING: Mutex<()> = Mutex::new(());
         let _preparing = PREPARING.lock().unwrap_or_else(PoisonError::into_inner);
-        let (source, folder) = (self.source(), self.folder()?);
+        let source = self.source();
+        let folder = self.folder()?;
         if self == Self::FranzGo {
             // Go recognizes changes itself.
             let mut go = Command::new("go");

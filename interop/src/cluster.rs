@@ -361,7 +361,8 @@ impl Builder {
         let zookeeper = if self.needs_zookeeper() {
             // No broker listens as a controller, so this port is free. The brokers wait until
             // ZooKeeper has started.
-            let (port, data) = (controller_ports[0].to_string(), folder.path().join("zookeeper"));
+            let port = controller_ports[0].to_string();
+            let data = folder.path().join("zookeeper");
             let class = "org.apache.zookeeper.server.ZooKeeperServerMain";
             let mut java = self.java(classpath, class, &[&port, &data.display().to_string()]);
             java.splice(

@@ -63,8 +63,8 @@ pub(crate) fn run(command: &mut Command, stdin: &[u8], timeout: Duration) -> Res
         end(&mut child);
         let streams =
             Streams::collect(&ends, Instant::now() + Duration::from_secs(5)).unwrap_or_default();
-        let (out, error) =
-            (String::from_utf8_lossy(&streams.out), String::from_utf8_lossy(&streams.error));
+        let out = String::from_utf8_lossy(&streams.out);
+        let error = String::from_utf8_lossy(&streams.error);
         bail!("{program} did not end within {timeout:?}\nstdout: {out}\nstderr: {error}");
     };
     let status = child.wait().with_context(|| format!("cannot wait for {program}"))?;

@@ -53,8 +53,10 @@ impl Program {
             }
         });
         let tail = Arc::default();
-        let ((line_sender, lines), (errors_end, errors)) = (channel(), channel());
-        let (output, complaints) = (child.stdout.take(), child.stderr.take());
+        let (line_sender, lines) = channel();
+        let (errors_end, errors) = channel();
+        let output = child.stdout.take();
+        let complaints = child.stderr.take();
         read_lines(output.context("the program has no output")?, Arc::clone(&tail), move |line| {
             // Continue reading without a receiver. Otherwise, the program would block on its full
             // pipe.

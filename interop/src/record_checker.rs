@@ -84,7 +84,8 @@ impl<R: Clone + Ord> ReadHistory<R> {
         sends: impl IntoIterator<Item = (impl IntoIterator<Item = R>, SendStatus)>,
         semantics: DeliverySemantics,
     ) -> RecordReport<R> {
-        let (mut lost, mut excused) = (Vec::new(), 0);
+        let mut lost = Vec::new();
+        let mut excused = 0;
         let mut never_sent: BTreeSet<&R> = self.copies.keys().collect();
         let mut phantom = Vec::new();
         for (records, status) in sends {
@@ -209,8 +210,9 @@ mod tests {
         for seed in 0..500 {
             let mut random = StdRng::seed_from_u64(seed);
             let semantics = *[ExactlyOnce, AtLeastOnce].choose(&mut random).unwrap();
-            let (mut sends, mut reads, mut expected) =
-                (Vec::new(), Vec::new(), RecordReport::default());
+            let mut sends = Vec::new();
+            let mut reads = Vec::new();
+            let mut expected = RecordReport::default();
             let target = random.random_range(0..SENDS) * SEND_SIZE;
             for first in (0..SENDS * SEND_SIZE).step_by(SEND_SIZE) {
                 let other =

@@ -94,7 +94,8 @@ impl CompiledClass {
         let name =
             source.file_stem().context("the source has no name")?.to_string_lossy().into_owned();
         let folder = tempfile::tempdir().context("cannot create a folder for the classes")?;
-        let (source, classes) = (source.to_string_lossy(), folder.path().to_string_lossy());
+        let source = source.to_string_lossy();
+        let classes = folder.path().to_string_lossy();
         output("com.sun.tools.javac.Main", &["-proc:none", "-d", &classes, &source])?;
         Ok(Self { name, folder })
     }
@@ -166,7 +167,8 @@ pub fn create_topic(
     partitions: u32,
     replication_factor: u16,
 ) -> Result<()> {
-    let (partitions, factor) = (partitions.to_string(), replication_factor.to_string());
+    let partitions = partitions.to_string();
+    let factor = replication_factor.to_string();
     let arguments = [
         "--create",
         "--topic",

@@ -52,14 +52,16 @@ fn connect(peer: fn(&mut TcpStream, &mut [u8]) -> io::Result<()>) -> io::Result<
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let stream = TcpStream::connect(listener.local_addr()?)?;
     stream.set_nodelay(true)?;
-    let (mut other_end, mut buffer) = (listener.accept()?.0, vec![1; BATCH]);
+    let mut other_end = listener.accept()?.0;
+    let mut buffer = vec![1; BATCH];
     thread::spawn(move || while peer(&mut other_end, &mut buffer).is_ok() {});
     Ok(stream)
 }
 
 fn encode() -> io::Result<()> {
     const WORK: &str = "produce a record";
-    let (mut buffers, value) = (vec![vec![1; BATCH]; BUFFERS], [7; RECORD]);
+    let mut buffers = vec![vec![1; BATCH]; BUFFERS];
+    let value = [7; RECORD];
     let copy = |record: &mut [u8]| record.copy_from_slice(black_box(&value[..]));
     measure(WORK, "read the clock", |_| {
         (0..RECORDS_PER_BATCH).for_each(|_| _ = black_box(Instant::now()));
@@ -77,7 +79,8 @@ fn encode() -> io::Result<()> {
         }));
         Ok(())
     })?;
-    let (mut socket, mut request) = (connect(TcpStream::read_exact)?, vec![1; BATCH]);
+    let mut socket = connect(TcpStream::read_exact)?;
+    let mut request = vec![1; BATCH];
     measure(WORK, "write from the batch's buffer", |at| socket.write_all(&buffers[at]))?;
     measure(WORK, "write from a copy", |at| {
         request.copy_from_slice(&buffers[at]);
@@ -86,8 +89,8 @@ fn encode() -> io::Result<()> {
 }
 
 fn receive() -> io::Result<()> {
-    let (mut socket, mut ring) =
-        (connect(|socket, bytes| socket.write_all(bytes))?, vec![vec![1; BATCH]; BUFFERS]);
+    let mut socket = connect(|socket, bytes| socket.write_all(bytes))?;
+    let mut ring = vec![vec![1; BATCH]; BUFFERS];
     measure("consume a record", "read into a ring of buffers", |at| {
         socket.read_exact(&mut ring[at])
     })?;
@@ -100,8 +103,11 @@ fn receive() -> io::Result<()> {
 /// Kafka chooses AES-256. The records of TLS have 16 KiB, and are in the processor's cache.
 fn run_cipher() -> io::Result<()> {
     const REPEATS: usize = 1_000;
-    let (cipher, nonce, header) = (AesGcm::new(&[7; 32]), [0; 12], [0; 5]);
-    let (mut records, mut nanos) = (vec![([1; 16 << 10], [0; 16]); 16], [0.0; 2]);
+    let cipher = AesGcm::new(&[7; 32]);
+    let nonce = [0; 12];
+    let header = [0; 5];
+    let mut records = vec![([1; 16 << 10], [0; 16]); 16];
+    let mut nanos = [0.0; 2];
     for _ in 0..REPEATS {
         let start = thread_cpu_ns();
         records.iter_mut().for_each(|(bytes, tag)| cipher.encrypt(&nonce, &header, bytes, tag));

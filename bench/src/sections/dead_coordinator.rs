@@ -37,8 +37,9 @@ impl Callers {
     pub fn start(mut probe: Wire, dead: i32, topic: &Topic) -> Result<Self> {
         let mut id = |key_type| wire::key_coordinated_by(&mut probe, key_type, dead, unique_name);
         let ids = [id(0)?, id(1)?];
-        let (bootstrap, topic, (stop, stopped)) =
-            (topic.cluster.bootstrap.clone(), topic.name.clone(), oneshot::channel());
+        let bootstrap = topic.cluster.bootstrap.clone();
+        let topic = topic.name.clone();
+        let (stop, stopped) = oneshot::channel();
         let thread = thread::spawn(move || {
             let calls = <[RefCell<Calls>; 4]>::default();
             block_on(async {
@@ -82,8 +83,9 @@ async fn call_forever(
 ) -> Result<()> {
     let partition = TopicPartition::new(topic, 0);
     let record = Record::to(topic).partition(0).value("v");
-    let (producer, admin, sends) =
-        (Producer::builder(bootstrap).build()?, Admin::new(bootstrap)?, RefCell::default());
+    let producer = Producer::builder(bootstrap).build()?;
+    let admin = Admin::new(bootstrap)?;
+    let sends = RefCell::default();
     let mut consumer = Consumer::builder(bootstrap).build()?;
     consumer.assign([(partition.clone(), StartAt::Beginning)])?;
     let mut member = Consumer::builder(bootstrap).group(group).auto_commit(false).build()?;

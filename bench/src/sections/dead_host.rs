@@ -98,8 +98,8 @@ fn with_dead_host<T>(
     meanwhile: impl FnOnce() -> T,
 ) -> Result<(Fault, T)> {
     let mut probe = probe(kafka)?;
-    let (packet_loss, at) =
-        (PortDown::new((Ipv4Addr::LOCALHOST, kafka.port(DEAD as usize)).into())?, monotonic());
+    let packet_loss = PortDown::new((Ipv4Addr::LOCALHOST, kafka.port(DEAD as usize)).into())?;
+    let at = monotonic();
     kafka.pause(DEAD as usize)?;
     let outcome = wire::wait_for_leaders(&mut probe, &topic.name, &SICK, DEAD)
         .map(|_| (Fault { at, moved_at: monotonic() }, meanwhile()));
@@ -223,7 +223,8 @@ fn one_loop<T>(
     let (fault, outcome, runs) =
         run_across_fault(kafka, contestants, program, after_leader_change)?;
     let judge = |client, FaultRun { topic, ended }| {
-        let (figures, found) = (ended?.figures()?, topic.read_new()?);
+        let figures = ended?.figures()?;
+        let found = topic.read_new()?;
         let acknowledged = figures.get("ok") as u64;
         let verdict = match client {
             Client::Milena => found.judge_numbered(workload.records, acknowledged),
@@ -251,7 +252,8 @@ fn one_loop<T>(
 }
 
 fn two_loops(bench: &mut Bench) -> Result<()> {
-    let (rate, contestants) = (bench.scaled(3_000), Contestant::all(&Client::WITHOUT_KRAFKA));
+    let rate = bench.scaled(3_000);
+    let contestants = Contestant::all(&Client::WITHOUT_KRAFKA);
     let program = |one: &Contestant, topic: &Topic| {
         let program = one.program(Task::TwoLoops).args([&topic.cluster.bootstrap, &topic.name]);
         program.args([FAULT_AFTER.as_secs() + 21, rate, 2_048])

@@ -44,7 +44,8 @@ fn start(bench: &mut Bench) -> Result<()> {
             // The temporary folder may be in memory.
             let data = tempfile::tempdir_in(programs_folder())?;
             let millis = block_on(async {
-                let (start, builder) = (Instant::now(), EmbeddedCluster::builder());
+                let start = Instant::now();
+                let builder = EmbeddedCluster::builder();
                 let cluster = if is_on_disk { builder.data_dir(data.path()) } else { builder }
                     .start()
                     .await?;

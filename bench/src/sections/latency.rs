@@ -29,7 +29,8 @@ pub const FIXED_RATES: Section = Section {
         for rate in [20_000, 1_000, 100_000] {
             let all = Contestant::all(&Client::ALL);
             let contestants = if rate == 20_000 { all } else { Contestant::screened(all) };
-            let (case, rate) = (format!("{rate} records/s"), bench.scaled(rate));
+            let case = format!("{rate} records/s");
+            let rate = bench.scaled(rate);
             bench.in_turns(&case, contestants, |one| {
                 let warm_up = if one.client == Client::Java { 3 } else { 1 };
                 let arguments = ["--rate", &rate.to_string(), "--linger", "0", "--warm-up", &warm_up.to_string()];

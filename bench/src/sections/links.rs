@@ -120,13 +120,15 @@ fn narrow_link(bytes_per_second: u32) -> Link {
 /// The seconds from the first Fetch or Produce request. It is an error if the records went around
 /// the proxy.
 fn transfer_seconds(proxy: &Proxy, records: f64, ended_at: Instant) -> Result<f64> {
-    let (traffic, bytes) = (proxy.traffic(), proxy.carried_bytes());
+    let traffic = proxy.traffic();
+    let bytes = proxy.carried_bytes();
     ensure!(bytes as f64 >= records * SIZE as f64, "the proxy has carried only {bytes} bytes");
     Ok((ended_at - traffic.first_transfer_at.context("no Fetch or Produce request")?).as_secs_f64())
 }
 
 fn long_link(bench: &mut Bench) -> Result<()> {
-    let (cluster, many) = (kafka(bench, 1)?, bench.scaled(MANY_RECORDS));
+    let cluster = kafka(bench, 1)?;
+    let many = bench.scaled(MANY_RECORDS);
     let run = |task, workload: Workload, topic: &Topic, one: &Contestant| {
         let proxy = long_proxy(&cluster)?;
         let (mut figures, ended_at) = workload.behind(&proxy).run(task, topic, one)?;
@@ -164,8 +166,10 @@ fn long_link(bench: &mut Bench) -> Result<()> {
 }
 
 fn round_trips(bench: &mut Bench) -> Result<()> {
-    let (cluster, one_record) = (kafka(bench, 1)?, workload(1, 1).producer(&["--linger", "0"]));
-    let (full, growing) = (one_record.fill(&cluster)?, cluster.topic(1)?);
+    let cluster = kafka(bench, 1)?;
+    let one_record = workload(1, 1).producer(&["--linger", "0"]);
+    let full = one_record.fill(&cluster)?;
+    let growing = cluster.topic(1)?;
     let kinds = [(Task::Produce, false), (Task::Consume, false), (Task::Consume, true)];
     for (case, (task, is_in_group)) in STARTS.into_iter().zip(kinds) {
         bench.in_turns(case, with_defaults(), |one| {
@@ -196,13 +200,15 @@ fn narrow_links(bench: &mut Bench) -> Result<()> {
     // The proxies have about 1,500 sockets.
     let (_, most_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most_files, most_files)?;
-    let (cluster, mut cases) = (&kafka(bench, 1)?, Vec::new());
+    let cluster = &kafka(bench, 1)?;
+    let mut cases = Vec::new();
     let producers = |name: String, workload: Workload, link| Case {
         name,
         contestants: with_defaults_and_tuned(&["--defaults", "--timeout", "110000"]),
         run: Box::new(move |one| produce_narrow(&workload, link, cluster, one)),
     };
-    let (half, paced) = (bench.scaled(4_000), ["--rate", "2000"]);
+    let half = bench.scaled(4_000);
+    let paced = ["--rate", "2000"];
     let falling = Link { fast_bytes: usize::try_from(half * SIZE)?, ..narrow_link(50_000) };
     cases.push(producers(FALLING.to_owned(), workload(2 * half, 6).producer(&paced), falling));
     for limit in [25_000, 200_000] {
@@ -284,7 +290,8 @@ fn produce_narrow(
     cluster: &Cluster,
     one: &Contestant,
 ) -> Result<Figures> {
-    let (topic, proxy) = (cluster.topic(workload.partitions)?, narrow_proxy(cluster, link)?);
+    let topic = cluster.topic(workload.partitions)?;
+    let proxy = narrow_proxy(cluster, link)?;
     let program = workload.clone().behind(&proxy).program(Task::Produce, &topic, one);
     let ended = finished(program.run_within(NARROW_TIMEOUT), &proxy, one)?;
     let ended_at = ended.as_ref().map_or_else(Instant::now, |ended| ended.printed_at);
@@ -311,7 +318,8 @@ fn consume_narrow(
 }
 
 fn change_address(cluster: &Cluster, one: &Contestant) -> Result<Figures> {
-    let (topic, hosts) = (cluster.topic(1)?, tempfile::NamedTempFile::new()?);
+    let topic = cluster.topic(1)?;
+    let hosts = tempfile::NamedTempFile::new()?;
     let proxy_at = |host, port| {
         let address = (Ipv4Addr::new(127, 0, 0, host), port).into();
         let listen = ListenOptions { address, host: BROKER_NAME, ..ListenOptions::default() };

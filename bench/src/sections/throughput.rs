@@ -21,7 +21,8 @@ memory includes 16 B for each measured latency. franz-go reuses its record objec
 confluent it is 1 MiB, as in its own performance test. librdkafka reports deliveries through a callback, unless the row says `future`.",
     columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("broker_cpu_us", "broker's CPU µs/record"), ("rss_mb", "peak MiB"), ("records", "records")],
     run: |bench| {
-        let (cluster, contestants) = (kafka(bench, 1)?, with_drop_in("future", &["--mode", "future"]));
+        let cluster = kafka(bench, 1)?;
+        let contestants = with_drop_in("future", &["--mode", "future"]);
         produce(bench, "100 B", &cluster, &Workload::new(bench.scaled(3_000_000)), contestants);
         Ok(())
     },
@@ -38,7 +39,8 @@ librdkafka uses `poll`, unless the row says `stream`. It runs with fetch.queue.b
 returns up to 10,000 records with confluent, and all buffered records with krafka. franz-go takes its records from pools. In the rows with
 `borrowed`, Milena uses `for_each_borrowed`.",
     run: |bench| {
-        let (cluster, workload) = (kafka(bench, 1)?, Workload::new(bench.scaled(5_000_000)));
+        let cluster = kafka(bench, 1)?;
+        let workload = Workload::new(bench.scaled(5_000_000));
         let mut contestants = with_drop_in("stream", &["--mode", "stream"]);
         contestants.insert(1, Contestant::new(Milena, 5).variant("borrowed", &["--borrowed"]));
         consume(bench, "in a group", &cluster, &workload, contestants)
@@ -60,8 +62,8 @@ pub const TLS: Section = Section {
     title: "TLS",
     text: "Values of 1 KiB. Each client has its default cipher suites. krafka's program has no TLS.",
     run: |bench| {
-        let (cluster, plain) =
-            (kafka(bench, 1)?, Workload { size: 1_024, ..Workload::new(bench.scaled(300_000)) });
+        let cluster = kafka(bench, 1)?;
+        let plain = Workload { size: 1_024, ..Workload::new(bench.scaled(300_000)) };
         let secured = Workload {
             tls: Some((bench.kafka(1)?.bootstrap_of("SSL"), bench.file("ca.pem"))),
             ..plain.clone()
@@ -220,7 +222,8 @@ fn both(
 }
 
 fn production(bench: &mut Bench) -> Result<()> {
-    let (cluster, values) = (kafka(bench, 3)?, write_values(bench)?);
+    let cluster = kafka(bench, 3)?;
+    let values = write_values(bench)?;
     // A run must end within its timeout also on two slow cores, where a peer may send less than
     // 100,000 records a second.
     let records = bench.scaled(3_000_000);
@@ -243,7 +246,8 @@ fn production(bench: &mut Bench) -> Result<()> {
 }
 
 fn variations(bench: &mut Bench) -> Result<()> {
-    let (cluster, values) = (kafka(bench, 1)?, write_values(bench)?);
+    let cluster = kafka(bench, 1)?;
+    let values = write_values(bench)?;
     let workload = Workload { size: 16 << 10, ..Workload::new(bench.scaled(30_000)) };
     produce(bench, "16 KiB", &cluster, &workload, screened(&Client::ALL));
     let with_checksums = screened(&Client::ALL).into_iter().map(|one| match one.client {
@@ -275,11 +279,14 @@ fn partitions(bench: &mut Bench) -> Result<()> {
 /// Writes the text for the values, and returns its path. It is longer than a batch, so that a codec
 /// cannot just repeat it.
 pub fn write_values(bench: &Bench) -> Result<String> {
-    let (mut text, mut random) = (String::new(), 1_u64);
+    let mut text = String::new();
+    let mut random = 1_u64;
     while text.len() < 4 << 20 {
         random =
             random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let (order, customer, cents) = (random >> 24, random % 999_983, random % 9_973);
+        let order = random >> 24;
+        let customer = random % 999_983;
+        let cents = random % 9_973;
         let state = ["created", "paid", "shipped"][(random % 3) as usize];
         write!(
             text,

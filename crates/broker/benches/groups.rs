@@ -74,7 +74,8 @@ async fn heartbeats<R: Request>(
         while groups.len() < count {
             groups.push(join(&mut client, groups.len().to_string()).await);
         }
-        let (mut members, mut fastest) = (groups.iter().cycle(), Duration::MAX);
+        let mut members = groups.iter().cycle();
+        let mut fastest = Duration::MAX;
         for _ in 0..ROUNDS {
             let started = Instant::now();
             for _ in 0..HEARTBEATS / AT_ONCE {
@@ -124,12 +125,14 @@ async fn join_consumer_group(
 
 /// Members join a KIP-848 group one after another, and send heartbeats until each has its share.
 async fn rebalance() {
-    let (members, share) = (1_000, 10);
+    let members = 1_000;
+    let share = 10;
     let dir = tempfile::tempdir().unwrap();
     let (broker, mut client) = start_with_topic(dir.path(), members * share).await;
     let mut waiting: VecDeque<_> =
         (0..members).map(|id| joining("g".to_owned(), id.to_string())).collect();
-    let (started, mut slowest) = (Instant::now(), Duration::ZERO);
+    let started = Instant::now();
+    let mut slowest = Duration::ZERO;
     while let Some(member) = waiting.pop_front() {
         let sent = Instant::now();
         let assignment = client.call(1, &member).await.assignment.unwrap();
@@ -161,7 +164,8 @@ async fn join(client: &mut Client, group_id: String) -> HeartbeatRequest {
         ..Default::default()
     };
     let joined = client.call(3, &join).await;
-    let (generation_id, member_id) = (joined.generation_id, joined.member_id);
+    let generation_id = joined.generation_id;
+    let member_id = joined.member_id;
     let sync = SyncGroupRequest {
         group_id: group_id.clone(),
         generation_id,

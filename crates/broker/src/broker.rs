@@ -129,7 +129,8 @@ impl Broker {
     pub async fn start_or_join(config: BrokerConfig) -> Result<StartedOrJoined, BrokerError> {
         config.validate()?;
         check_owner(&config.file_system, &config.data_dir, &[]).await?;
-        let (files, until) = (config.files(), Instant::now() + JOIN_TIMEOUT);
+        let files = config.files();
+        let until = Instant::now() + JOIN_TIMEOUT;
         loop {
             let in_use = match lock(&files, &config.data_dir).await {
                 Ok(data_dir) => {
@@ -194,7 +195,8 @@ impl Broker {
             endpoints: listeners.iter().map(|listener| listener.advertised.clone()).collect(),
         };
         let is_member = matches!(cluster, RegistryOwner::Shared(_));
-        let (own, gate) = (info.clone(), TaskGate::new(Handle::current()));
+        let own = info.clone();
+        let gate = TaskGate::new(Handle::current());
         let secured = bound
             .iter()
             .map(|listener| (listener.config.name.to_uppercase(), Arc::clone(&listener.security)))
@@ -222,7 +224,8 @@ impl Broker {
         let period = context.registry.heartbeat_interval();
         let membership = is_member.then(|| Membership::start(context.clone(), info, period));
         let broker = Self { sockets, background, membership, listeners, context };
-        let (context, announcement) = (broker.context.clone(), broker.announcement());
+        let context = broker.context.clone();
+        let announcement = broker.announcement();
         let announced = blocking(move || {
             // The disk may have become full since the reserve was allocated.
             context.disk_reserve.write(|| context.data_dir.announce(&announcement), is_disk_full)
@@ -432,7 +435,8 @@ pub(crate) async fn check_owner(
     path: &Path,
     more_entries: &'static [&str],
 ) -> Result<(), BrokerError> {
-    let (fs, path) = (fs.clone(), path.to_owned());
+    let fs = fs.clone();
+    let path = path.to_owned();
     blocking(move || reject_foreign_files(&*fs, &path, more_entries)).await
 }
 
@@ -454,7 +458,8 @@ pub(crate) async fn lock_with_retries(
 }
 
 async fn lock(fs: &SharedFileSystem, path: &Path) -> Result<DataDir, BrokerError> {
-    let (fs, path) = (fs.clone(), path.to_owned());
+    let fs = fs.clone();
+    let path = path.to_owned();
     blocking(move || DataDir::lock(&fs, &path)).await
 }
 

@@ -263,8 +263,8 @@ impl SimulatedBroker {
 
     /// Moves the leaderships to other brokers and leaves the cluster. Drop the broker afterwards.
     pub fn leave(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (broker, listeners) =
-            (Arc::clone(&self.session.broker), Arc::clone(&self.entry.listeners));
+        let broker = Arc::clone(&self.session.broker);
+        let listeners = Arc::clone(&self.entry.listeners);
         async move {
             start_controlled_shutdown(&broker).await;
             broker.replica_manager.complete_waiting_requests();
@@ -315,7 +315,8 @@ impl SimulatedBroker {
             return Vec::new();
         };
         let reader = partition.reader();
-        let (mut offset, end) = (reader.log_start_offset(), reader.log_end_offset());
+        let mut offset = reader.log_start_offset();
+        let end = reader.log_end_offset();
         let mut batches = Vec::new();
         while offset < end {
             match reader.read(offset, usize::MAX, end, true) {

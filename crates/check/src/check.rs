@@ -223,8 +223,9 @@ impl ServiceCheck {
         let faults = self.choose_faults(&checker, progress)?;
         self.report.unfinished = faults.iter().map(|fault| fault.name()).collect();
 
-        let (checker, total, mut waiting) =
-            (Arc::new(checker), faults.len(), faults.iter().copied());
+        let checker = Arc::new(checker);
+        let total = faults.len();
+        let mut waiting = faults.iter().copied();
         let CheckArgs { jobs, attempts, fail_fast, .. } = self.setup.args;
         let planned_time = |fault: Fault| checker.profile.estimate(fault) * u32::from(attempts);
         let planned_rest = |unfinished: &[&str]| {
@@ -242,7 +243,8 @@ impl ServiceCheck {
 
         loop {
             for fault in waiting.by_ref().take(usize::from(jobs) - tasks.len()) {
-                let (checker, started_at) = (Arc::clone(&checker), Instant::now());
+                let checker = Arc::clone(&checker);
+                let started_at = Instant::now();
                 tasks.spawn(async move {
                     Ok((fault, checker.check_fault(fault).await?, started_at.elapsed()))
                 });
@@ -277,7 +279,8 @@ impl ServiceCheck {
         progress: &Progress,
     ) -> anyhow::Result<Vec<Fault>> {
         let CheckArgs { scenarios, dependencies, observe, .. } = &checker.setup.args;
-        let (selection, mut faults) = (checker.setup.selection(), Vec::new());
+        let selection = checker.setup.selection();
+        let mut faults = Vec::new();
         for fault in selection.faults() {
             let reason = checker.profile.reason_to_skip(fault, checker.setting());
             // The steps at a dependency are counted only if a fault needs them.

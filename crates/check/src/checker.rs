@@ -243,7 +243,8 @@ impl Checker {
         }
         // The pace of a program that has committed nothing in time shows only now. A long pause is
         // a timer, which less input does not shorten.
-        let (Profile { work_time, result_pause, .. }, lines) = (&run.profile, run.facts.last.fed);
+        let Profile { work_time, result_pause, .. } = &run.profile;
+        let lines = run.facts.last.fed;
         if self.setup.args.rate.is_none()
             && *result_pause * 4 < *work_time
             && let Some(slow) = SlowInput::detect(lines, lines, *work_time)
@@ -402,7 +403,8 @@ impl Checker {
     ) -> anyhow::Result<Option<StepRound>> {
         let mut bisection = Bisection::new(failed.first_round..failed.first_round + rounds.len());
         while let Some(trial) = bisection.next_trial() {
-            let (first_round, end_round) = (trial.start, trial.end);
+            let first_round = trial.start;
+            let end_round = trial.end;
             let plan = RunPlan {
                 first_round,
                 end_round,
@@ -551,8 +553,9 @@ impl Checker {
         outcome.missing = run.difference.missing();
         outcome.unexpected = sources().map(|source| source.unexpected.total()).sum();
         outcome.duplicates = sources().map(|source| source.duplicates.total()).sum();
-        (outcome.judgement, outcome.stops, outcome.report) =
-            (judgement, run.stops.clone(), run.report.clone());
+        outcome.judgement = judgement;
+        outcome.stops = run.stops.clone();
+        outcome.report = run.report.clone();
     }
 
     /// A run that could not be completed proves nothing about the program. Only a mistake in the
@@ -565,7 +568,8 @@ impl Checker {
         match result {
             Err(error) if !error.is::<CheckUsageError>() => {
                 judgement.facts.push(Fact::NoVerdict(self.setup.printer.describe(&error)));
-                (judgement.verdict, judgement.shows_output) = (Undecided, true);
+                judgement.verdict = Undecided;
+                judgement.shows_output = true;
                 Ok(None)
             }
             other => other.map(Some),

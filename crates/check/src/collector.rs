@@ -94,11 +94,13 @@ impl Collector {
 
 /// A key or value without a valid schema stays as it is.
 async fn decode(decoder: Option<&JsonDecoder>, topic: &str, stored: &StoredRecord) -> OutputRecord {
-    let (mut key, mut value) = (stored.key.clone(), stored.value.clone());
+    let mut key = stored.key.clone();
+    let mut value = stored.value.clone();
     if let Some(decoder) = decoder {
         let mut record = ConsumerRecord::new(topic, stored.partition, stored.offset);
-        (record.key, record.value, record.headers) =
-            (key.clone(), value.clone(), stored.headers.clone());
+        record.key = key.clone();
+        record.value = value.clone();
+        record.headers = stored.headers.clone();
         for (part, bytes) in [(Part::Key, &mut key), (Part::Value, &mut value)] {
             let mut json = Vec::new();
             if bytes.is_some() && decoder.decode(&record, part, &mut json).await.is_ok() {

@@ -72,10 +72,8 @@ impl ContainerEngine {
         args: &CheckArgs,
         printer: &'static dyn Printer,
     ) -> anyhow::Result<Option<Self>> {
-        let (tokens, has_name) = (
-            tokens(&args.command),
-            args.command.iter().any(|word| word.contains(NAME_PLACEHOLDER)),
-        );
+        let tokens = tokens(&args.command);
+        let has_name = args.command.iter().any(|word| word.contains(NAME_PLACEHOLDER));
         let words = match (args.container.as_deref(), find_engine(&tokens)) {
             (None, None) if !has_name => return Ok(None),
             (None, _) => bail!(
@@ -111,7 +109,8 @@ impl ContainerEngine {
     /// Sends the container's stop signal, and kills it after `grace`. Returns false if that was
     /// needed.
     pub(super) async fn stop(&self, name: &str, grace: Duration) -> bool {
-        let (started_at, seconds) = (Instant::now(), grace.as_secs().max(1));
+        let started_at = Instant::now();
+        let seconds = grace.as_secs().max(1);
         // An error means that the container has ended already, or does not exist yet.
         drop(self.run(&["stop", "-t", &seconds.to_string(), name]).await);
         started_at.elapsed().as_secs() < seconds

@@ -149,9 +149,11 @@ impl Run<'_> {
     async fn reach_step(&self, round: StepRound, end: usize) -> anyhow::Result<Option<HeldStep>> {
         let mut steps = self.proxies[round.dependency.0].intercept();
         let fetches = || self.cluster.traffic().requests.fetches;
-        let (mut counted, mut fetches_before) = (0, fetches());
+        let mut counted = 0;
+        let mut fetches_before = fetches();
         for lines in portions() {
-            let (steps_before, fetches_now) = (self.forwarded_steps(), fetches());
+            let steps_before = self.forwarded_steps();
+            let fetches_now = fetches();
             let lines = match (round.input, self.input.feed()) {
                 (RoundInput::Burst, Some(feed)) => {
                     end.saturating_sub(feed.released_lines()).div_ceil(2).max(2)
@@ -162,7 +164,8 @@ impl Run<'_> {
             // Each single line gets the chance to reach the step by itself. After those, the steps
             // add up, so that any step can be reached.
             if has_input && lines == 1 {
-                (counted, fetches_before) = (0, fetches_now);
+                counted = 0;
+                fetches_before = fetches_now;
             }
             let counting = async {
                 loop {
@@ -259,8 +262,8 @@ impl Run<'_> {
                 }
             }
             BriefOutage | LongOutage => {
-                let (_entry, exits) =
-                    (self.supervisor.record_fault(description), self.supervisor.status().exits);
+                let _entry = self.supervisor.record_fault(description);
+                let exits = self.supervisor.status().exits;
                 let outage = async {
                     // Only now may the program notice, or its first retry could still find the
                     // dependency.
@@ -328,7 +331,8 @@ impl Run<'_> {
     async fn wait_for_input(&self, needs_commit: bool) -> anyhow::Result<bool> {
         let Some(feed) = self.input.feed() else { return Ok(true) };
         let lines = i64::try_from(feed.released_lines())?;
-        let (started_at, mut working_since) = (Instant::now(), Instant::now());
+        let started_at = Instant::now();
+        let mut working_since = Instant::now();
         while working_since.elapsed() < self.plan.request_timeout
             && started_at.elapsed() < self.setup.args.timeout
         {

@@ -152,7 +152,8 @@ impl Run<'_> {
     pub(super) async fn advance_to_tail(&self) -> anyhow::Result<()> {
         let Some(feed) = self.input.feed() else { return Ok(()) };
         self.is_in_tail_round.store(true, Ordering::Relaxed);
-        let (lines, profile) = (feed.total() - self.tail_lines(), &self.plan.profile);
+        let lines = feed.total() - self.tail_lines();
+        let profile = &self.plan.profile;
         feed.release_up_to(lines as f64);
         let until = Instant::now() + (profile.work_time + profile.commit_interval) * 2;
         while self.sample_input(&self.groups().await?).committed < i64::try_from(lines)?
@@ -243,8 +244,8 @@ impl Run<'_> {
         // one of its leaders dies.
         let mut topic = None;
         if scenario == Scenario::UnreplicatedLeaderDies {
-            let (topics, round) =
-                (&self.plan.profile.usage.topics_without_acks_all, self.plan.first_round);
+            let topics = &self.plan.profile.usage.topics_without_acks_all;
+            let round = self.plan.first_round;
             topic = topics.iter().nth(round).map(String::as_str);
             *next_round = (round + 1 < topics.len()).then_some(round + 1);
         }
@@ -292,8 +293,8 @@ impl Run<'_> {
 
     /// Returns the round that has met no write, if there is one.
     async fn refuse_writes(&self) -> anyhow::Result<Option<usize>> {
-        let (topics, has_transactions) =
-            (self.output_topics(), self.plan.profile.usage.has_transactions);
+        let topics = self.output_topics();
+        let has_transactions = self.plan.profile.usage.has_transactions;
         let single_rounds = if has_transactions { 1 } else { SINGLE_REFUSALS * topics.len() };
         let tail_round = single_rounds + topics.len();
         let rounds = tail_round + self.plan.profile.tail.rounds();
@@ -492,9 +493,10 @@ impl Run<'_> {
             AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
         };
 
-        let (mut random, mut commit_period) = (StdRng::seed_from_u64(self.plan.seed), None);
-        let (drop_request, drop_response) =
-            (InterceptAction::lose_request, InterceptAction::lose_response);
+        let mut random = StdRng::seed_from_u64(self.plan.seed);
+        let mut commit_period = None;
+        let drop_request = InterceptAction::lose_request;
+        let drop_response = InterceptAction::lose_response;
         let topics = self.output_topics();
         let has_database = self.setup.args.observe.is_some() || self.setup.args.reset.is_some();
         let random_rounds = if has_database { RANDOM_ROUNDS_WITH_DATABASE } else { RANDOM_ROUNDS };
@@ -669,7 +671,8 @@ impl Run<'_> {
             Input::Feed(_) => self.cluster.traffic().requests.fetches,
             _ => self.input.activity(&self.cluster.traffic()),
         };
-        let (before, released_before) = (received(), self.input.feed().map_or(0.0, Feed::released));
+        let before = received();
+        let released_before = self.input.feed().map_or(0.0, Feed::released);
         let has_work = self.provoke(|| received() > before).await;
         let burst = match self.input.feed() {
             Some(feed) => (feed.released() - released_before) / feed.total() as f64,

@@ -62,7 +62,8 @@ impl Feed {
         extent: Extent,
     ) -> anyhow::Result<Self> {
         let total: usize = files.iter().map(|file| file.records.len()).sum();
-        let (mut partitions, mut tasks) = (Vec::new(), JoinSet::new());
+        let mut partitions = Vec::new();
+        let mut tasks = JoinSet::new();
         let mut lines_before = 0;
         for file in files {
             let records = file.encode(reader, registry).await?;
@@ -210,10 +211,12 @@ impl PartitionFeed {
     }
 
     async fn run(self: Arc<Self>, cluster: Arc<EmbeddedCluster>) -> Result<(), ClusterError> {
-        let (mut released, mut rest) = (self.released.subscribe(), &self.records[..]);
+        let mut released = self.released.subscribe();
+        let mut rest = &self.records[..];
         while let Some((next, _)) = rest.first() {
             let due = released.wait_for(|due| due > next).await.map_or(usize::MAX, |due| *due);
-            let (mut batch, mut bytes) = (Vec::new(), 0);
+            let mut batch = Vec::new();
+            let mut bytes = 0;
             for (_, record) in rest.iter().take_while(|(position, _)| *position < due) {
                 // With an estimate of the record's own fields.
                 bytes += record.key.as_deref().map_or(0, <[u8]>::len) + 16;

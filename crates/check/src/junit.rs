@@ -30,8 +30,8 @@ impl Display for JunitReport<'_> {
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"milena check\">"
         )?;
         for check in self.0 {
-            let (name, cases) =
-                (Escaped(check.service.as_deref().unwrap_or("milena check")), test_cases(check));
+            let name = Escaped(check.service.as_deref().unwrap_or("milena check"));
+            let cases = test_cases(check);
             let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
             writeln!(
                 f,
@@ -48,7 +48,8 @@ impl Display for JunitReport<'_> {
                     r#"    <testcase classname="{name}" name="{}" time="{:.3}">"#,
                     case.name, case.seconds
                 )?;
-                let (message, details) = (Escaped(&case.message), Escaped(&case.details));
+                let message = Escaped(&case.message);
+                let details = Escaped(&case.details);
                 let output = match case.element {
                     Some(element) => {
                         writeln!(
@@ -80,7 +81,8 @@ fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
             CheckVerdict::Undecided => (Some("error"), format!("Undecided. {headline}")),
             CheckVerdict::Failed => (Some("failure"), headline.to_owned()),
         };
-        let (name, details) = (run.scenario, run.lines().join("\n"));
+        let name = run.scenario;
+        let details = run.lines().join("\n");
         cases.push(TestCase {
             name,
             seconds: run.seconds,

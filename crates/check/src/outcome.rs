@@ -62,7 +62,8 @@ impl CommandLine {
         let words = &self.words;
         let (options, program) =
             words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
-        let (mut options, mut kept) = (options.iter(), Vec::new());
+        let mut options = options.iter();
+        let mut kept = Vec::new();
         while let Some(word) = options.next() {
             match word.split_once('=') {
                 Some((name, _)) if REPLACED.contains(&name) => {}

@@ -110,7 +110,8 @@ pub(super) async fn run_to_end(
     command: Command,
     timeout: Duration,
 ) -> anyhow::Result<CommandOutput> {
-    let (output, errors) = (Output::captured(), Output::tail_only(None));
+    let output = Output::captured();
+    let errors = Output::tail_only(None);
     let mut child = ChildProcess::spawn(command, &output, &errors)?;
     wait_until(timeout, || child.has_ended()).await;
     let status =
@@ -135,7 +136,8 @@ impl ChildProcess {
         stdout: &Output,
         stderr: &Output,
     ) -> io::Result<Self> {
-        let ((out_pipe, out), (error_pipe, error)) = (io::pipe()?, io::pipe()?);
+        let (out_pipe, out) = io::pipe()?;
+        let (error_pipe, error) = io::pipe()?;
         let readers = [stdout.collect(out_pipe)?, stderr.collect(error_pipe)?];
         start_process_group(command.stdin(Stdio::null()).stdout(out).stderr(error));
         let child = command.spawn()?;
@@ -254,7 +256,8 @@ impl Output {
     }
 
     fn collect(&self, mut pipe: PipeReader) -> io::Result<JoinHandle<()>> {
-        let (output, mut buffer) = (self.clone(), [0; TAIL_BYTES]);
+        let output = self.clone();
+        let mut buffer = [0; TAIL_BYTES];
         thread::Builder::new().name("milena-check-output".to_owned()).spawn(move || {
             loop {
                 match pipe.read(&mut buffer) {

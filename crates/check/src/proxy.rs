@@ -213,8 +213,8 @@ impl ProxyState {
             turn: Mutex::default(),
             gate: watch::Sender::new(Gate::Open),
         };
-        let ((from_client, to_client), (from_server, to_server)) =
-            (client.stream.split(), server.stream.split());
+        let (from_client, to_client) = client.stream.split();
+        let (from_server, to_server) = server.stream.split();
         let forwarding = async {
             tokio::try_join!(
                 connection.forward_requests(from_client, to_server),
@@ -226,8 +226,8 @@ impl ProxyState {
             () = wait_for_gate(&connection.gate, |gate| matches!(gate, Gate::Closed | Gate::AnswersError)) => false,
             forwarded = forwarding => forwarded.is_ok(),
         };
-        (client.has_ended_in_order, server.has_ended_in_order) =
-            (has_ended_in_order, has_ended_in_order);
+        client.has_ended_in_order = has_ended_in_order;
+        server.has_ended_in_order = has_ended_in_order;
 
         let answers_error = *connection.gate.borrow() == Gate::AnswersError;
         if answers_error {
@@ -368,8 +368,8 @@ impl ProxyConnection<'_> {
     fn end_step(&self) {
         if self.turn.lock().record_response() {
             let traffic = &mut *self.proxy.traffic.lock();
-            (traffic.unanswered, traffic.answered_at) =
-                (traffic.unanswered - 1, Some(Instant::now()));
+            traffic.unanswered = traffic.unanswered - 1;
+            traffic.answered_at = Some(Instant::now());
         }
     }
 }
@@ -455,7 +455,8 @@ mod tests {
         let (proxy, listener) = start().await;
         let (mut client, mut server) = connect(&proxy, &listener).await;
         let sent: Vec<u8> = (0..=250).cycle().take(20 * BUFFER_BYTES).collect();
-        let (mut request, mut response) = (Vec::new(), Vec::new());
+        let mut request = Vec::new();
+        let mut response = Vec::new();
         let requesting = async {
             client.write_all(&sent).await?;
             client.shutdown().await?;

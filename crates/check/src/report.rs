@@ -88,8 +88,8 @@ impl CheckReport {
             remarks: &run.remarks,
             output_tail: &run.output_tail,
         });
-        let (command, summary) =
-            (self.command.join(" "), format!("{}\n{}", self.verdict_line(), self.caveats()));
+        let command = self.command.join(" ");
+        let summary = format!("{}\n{}", self.verdict_line(), self.caveats());
         HtmlReport {
             title: "milena check",
             command: &command,
@@ -225,7 +225,8 @@ impl RunReport {
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
-        let (mut lines, has_passed) = (Vec::new(), self.verdict == CheckVerdict::Passed);
+        let mut lines = Vec::new();
+        let has_passed = self.verdict == CheckVerdict::Passed;
         if self.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty()) {
             lines.push(format!("Fault: {}.", self.description));
             lines.extend(self.numbered_stops().map(|stop| format!("  {stop}")));

@@ -238,7 +238,8 @@ impl Run<'_> {
     }
 
     fn history(&self, run: &FinishedRun) -> RunHistory {
-        let (mut faults, mut stop_numbers) = (Vec::new(), 1..=run.stops.len());
+        let mut faults = Vec::new();
+        let mut stop_numbers = 1..=run.stops.len();
         for span in run.report.timeline.faults.iter().filter(|span| span.description != FINAL_STOP)
         {
             let end = match self.supervisor.process_end(&span.description) {
@@ -346,7 +347,8 @@ impl Run<'_> {
         self.show("playing the fault");
         let started_at = Instant::now();
         run.facts.not_played = self.with_metered_input(self.play(fault, run)).await?;
-        (run.facts.fault, run.fault_time) = (Some(fault), started_at.elapsed());
+        run.facts.fault = Some(fault);
+        run.fault_time = started_at.elapsed();
         // The last lines may cause no write at all. That leaves a doubt only if the comparison
         // cannot see a loss in the earlier rounds.
         if self.is_in_tail_round.load(Ordering::Relaxed)
@@ -434,7 +436,8 @@ impl Run<'_> {
     /// Starts the program for the first time, and waits until it is at work.
     pub(super) async fn start_program(&self) -> anyhow::Result<()> {
         self.supervisor.start();
-        let (is_first_run, timeout) = (self.plan.kind == RunKind::Steady, self.setup.args.timeout);
+        let is_first_run = self.plan.kind == RunKind::Steady;
+        let timeout = self.setup.args.timeout;
         let is_rejected = || {
             let requests = self.cluster.traffic().requests;
             requests.total == 0 && requests.rejections >= MAX_REJECTIONS
@@ -476,7 +479,8 @@ impl Run<'_> {
 
     /// Returns why the program does not count as being at work.
     fn explain_idleness(&self) -> Option<String> {
-        let (traffic, variable) = (self.cluster.traffic(), &self.setup.args.env);
+        let traffic = self.cluster.traffic();
+        let variable = &self.setup.args.env;
         let unread = self.input.unread_partitions(&traffic);
         Some(match (self.input, self.explain_rejection()) {
             (_, Some(rejection)) if traffic.requests.total == 0 => {
@@ -560,7 +564,8 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         let timeout = self.setup.args.timeout;
         let mut completion = Completion::new(self.plan.profile.clone(), timeout, patience);
-        let (started_at, exits) = (Instant::now(), self.supervisor.status().exits);
+        let started_at = Instant::now();
+        let exits = self.supervisor.status().exits;
         let mut compared = (None, None);
         run.facts.ending = loop {
             // A long wait needs no frequent samples, and reading a large result must leave the
@@ -579,8 +584,8 @@ impl Run<'_> {
             }
             // The commits are read before the result. Otherwise a result from before the last
             // commit could look final.
-            let (groups, has_exited) =
-                (self.groups().await?, self.supervisor.status().phase == Phase::Finished);
+            let groups = self.groups().await?;
+            let has_exited = self.supervisor.status().phase == Phase::Finished;
             let mut sample = self.sample_input(&groups);
             collector
                 .read_topics(self.cluster, &self.setup.args, &self.streams_applications().await?)
@@ -603,7 +608,8 @@ impl Run<'_> {
                 };
                 compared = (Some(collector.version), difference.map(missing));
             }
-            (sample.result_version, sample.missing) = (collector.version, compared.1);
+            sample.result_version = collector.version;
+            sample.missing = compared.1;
             run.facts.last = sample;
             let ending = completion.update(started_at.elapsed(), sample);
             if self.plan.kind == RunKind::Steady {
@@ -720,17 +726,18 @@ impl Run<'_> {
         let Some(feed) = self.input.feed() else {
             return Sample { is_fetched: true, ..Sample::default() };
         };
-        let (traffic, offsets) = (self.cluster.traffic(), current_offsets(groups));
+        let traffic = self.cluster.traffic();
+        let offsets = current_offsets(groups);
         let mut sample = Sample { fed: feed.written(), ..Sample::default() };
         let is_written = sample.fed == feed.total();
         // Kafka Streams is not done before it has also committed its repartition topics.
-        let (mut is_committed, mut uncommitted) =
-            (is_written && offsets.iter().all(|offset| offset.is_caught_up), 0);
+        let mut is_committed = is_written && offsets.iter().all(|offset| offset.is_caught_up);
+        let mut uncommitted = 0;
         sample.is_fetched = is_written;
         for partition in feed.partitions() {
             let position = traffic.positions.get(&partition.name).copied().unwrap_or(0);
-            let (committed, end) =
-                (committed_offset(&offsets, &partition.name).unwrap_or(0), partition.end_offset());
+            let committed = committed_offset(&offsets, &partition.name).unwrap_or(0);
+            let end = partition.end_offset();
             sample.fetched += position.min(end);
             sample.committed += committed.min(end);
             sample.rereads =

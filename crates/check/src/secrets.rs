@@ -65,7 +65,8 @@ impl Secrets {
     /// Finds the passwords in the options and in the command, whether they come from the command
     /// line or from the file.
     pub(super) fn of(check: &ServiceOptions) -> Self {
-        let (mut arguments, mut scripts) = (Vec::new(), vec![check.args.command.join(" ")]);
+        let mut arguments = Vec::new();
+        let mut scripts = vec![check.args.command.join(" ")];
         for (name, value) in check.given.iter().cloned() {
             let is_script =
                 ["observe", "reset", "drive", "break", "repair"].contains(&name.as_str());
@@ -112,7 +113,8 @@ impl Secrets {
             hidden.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
         }
         hidden.sort_unstable_by_key(|place| place.start);
-        let (mut shown, mut end) = (String::new(), 0);
+        let mut shown = String::new();
+        let mut end = 0;
         for place in hidden {
             if place.start >= end {
                 shown += &text[end..place.start];

@@ -91,14 +91,15 @@ impl Setup {
             }
         }
         let read = |sources: &[(String, PathBuf)]| {
-            let (mut files, mut lines) = (Vec::new(), 0);
+            let mut files = Vec::new();
+            let mut lines = 0;
             for (topic, path) in sources {
                 files.push(Arc::new(reader.read(topic, path, &args, &mut lines)?));
             }
             anyhow::Ok((files, i64::try_from(lines)?))
         };
-        let ((feeds, fed_lines), (preloads, preloaded_lines)) =
-            (read(&args.feeds)?, read(&args.preloads)?);
+        let (feeds, fed_lines) = read(&args.feeds)?;
+        let (preloads, preloaded_lines) = read(&args.preloads)?;
         let address = match &container_engine {
             Some(engine) => engine.listen_address(&args).await?,
             None => ListenAddress::loopback(),
@@ -225,7 +226,8 @@ impl Setup {
     pub(super) async fn start_proxies(&self) -> anyhow::Result<Vec<Proxy>> {
         let mut proxies = Vec::new();
         for dependency in &self.args.dependencies {
-            let (name, port) = (&dependency.name, proxy_port(&self.args, dependency).unwrap_or(0));
+            let name = &dependency.name;
+            let port = proxy_port(&self.args, dependency).unwrap_or(0);
             let started = Proxy::start(dependency, (self.address.ip, port).into()).await;
             proxies.push(started.map_err(|error| {
                 usage_error(format!("the proxy for {name} cannot listen on port {port}: {error}"))

@@ -142,8 +142,8 @@ impl<'a> Supervisor<'a> {
                     if has_positions && input.activity(&traffic) > activity {
                         self.downtime.lock().take();
                         let status = &mut *self.status.lock();
-                        (status.phase, status.startup_time) =
-                            (Phase::Working, startup_time.or(Some(at.elapsed())));
+                        status.phase = Phase::Working;
+                        status.startup_time = startup_time.or(Some(at.elapsed()));
                     }
                 }
                 _ => {}
@@ -163,7 +163,8 @@ impl<'a> Supervisor<'a> {
     }
 
     fn spawn(&self) -> anyhow::Result<ProgramInstance> {
-        let (args, mut environment) = (&self.setup.args, self.environment.clone());
+        let args = &self.setup.args;
+        let mut environment = self.environment.clone();
         let container = self.setup.container_engine.as_ref().map(ContainerEngine::new_name);
         environment
             .placeholders
@@ -225,7 +226,8 @@ impl<'a> Supervisor<'a> {
     fn record_exit(&self, exit: ExitStatus) {
         self.record_end(&format!("the program exits ({exit})"), ProcessEnd::Exit);
         let status = &mut *self.status.lock();
-        (status.exits, status.last_exit) = (status.exits + 1, Some(exit));
+        status.exits = status.exits + 1;
+        status.last_exit = Some(exit);
         status.phase = Phase::Due(Instant::now() + MAX_BACKOFF.min(BACKOFF_STEP * status.exits));
     }
 

@@ -566,7 +566,8 @@ impl fmt::Display for Alteration {
 impl fmt::Display for Story {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |ms: u64| format!("{}.{:03} s", ms / 1_000, ms % 1_000);
-        let ((topic, partition), offset) = (&self.place.partition, self.place.offset);
+        let (topic, partition) = &self.place.partition;
+        let offset = self.place.offset;
         write!(f, "The story of one of them, {}", shorten(&self.result))?;
         write!(f, "\n  Its input is offset {offset} of {topic}-{partition}.")?;
         for (at, event) in &self.events {

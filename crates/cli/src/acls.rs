@@ -153,7 +153,8 @@ fn report<A: IntoIterator<Item = AclBinding>>(
     failed: &str,
     results: impl IntoIterator<Item = milena::Result<A>>,
 ) -> anyhow::Result<Outcome> {
-    let (mut changed, mut errors) = (BTreeSet::new(), BTreeSet::new());
+    let mut changed = BTreeSet::new();
+    let mut errors = BTreeSet::new();
     for result in results {
         match result {
             Ok(acls) => changed.extend(acls),

@@ -29,7 +29,8 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
     if args.html.is_some() && !matches!(args.command, Command::Report { .. }) {
         return Err(usage_error("only `milena cluster report` writes a file: omit --html"));
     }
-    let (dir, limit) = (&global.data, args.timeout.map_or(TIMEOUT, Duration::from_millis));
+    let dir = &global.data;
+    let limit = args.timeout.map_or(TIMEOUT, Duration::from_millis);
     let silent = |_| {
         anyhow!(
             "the cluster on {} has not answered for {limit:?}: it may still be starting, or \

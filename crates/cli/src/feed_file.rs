@@ -146,8 +146,8 @@ fn parse_value(line: &[u8], separator: Option<&str>, number: u64) -> NewRecord {
 }
 
 fn encode(encoder: &mut RecordEncoder, record: &NewRecord) -> Result<NewRecord, LineError> {
-    let (key, value) =
-        (record.key.as_deref().map(Cow::Borrowed), record.value.as_deref().map(Cow::Borrowed));
+    let key = record.key.as_deref().map(Cow::Borrowed);
+    let value = record.value.as_deref().map(Cow::Borrowed);
     let headers =
         record.headers.iter().filter(|(name, _)| !encoder.replaces_header(name)).cloned().collect();
     let line = LineRecord { key, value, ..LineRecord::default() };

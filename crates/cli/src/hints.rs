@@ -88,7 +88,9 @@ fn check_consume(args: &ConsumeArgs) -> Vec<String> {
     for position in [args.offset, args.until] {
         match position {
             Some(StartAt::Timestamp(date)) if DATES_WITHOUT_DASHES.contains(&date) => {
-                let (year, month, day) = (date / 10_000, date / 100 % 100, date % 100);
+                let year = date / 10_000;
+                let month = date / 100 % 100;
+                let day = date % 100;
                 texts.push(format!(
                     "@{date} is in milliseconds since 1970: for a date, write \
                      @{year}-{month:02}-{day:02}"

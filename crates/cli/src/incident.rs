@@ -44,7 +44,8 @@ pub(crate) fn play_for_page(
 
 /// Checks for errors that would otherwise be found only at the end.
 fn check(args: &IncidentArgs) -> Result<()> {
-    let (fault_at, duration) = (args.fault_at(), args.duration);
+    let fault_at = args.fault_at();
+    let duration = args.duration;
     if fault_at >= duration {
         return Err(usage_error(format!(
             "--fault-at {fault_at:?} must be less than --duration {duration:?}"

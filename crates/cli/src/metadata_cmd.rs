@@ -124,7 +124,8 @@ fn refresh_line(refresh: &RefreshReport, since_start: Duration) -> String {
         None => format!("version {}", refresh.version),
         Some(error) => format!("failed: {error}"),
     };
-    let (at, took) = (since_start.as_secs_f64(), refresh.took.as_secs_f64() * 1000.0);
+    let at = since_start.as_secs_f64();
+    let took = refresh.took.as_secs_f64() * 1000.0;
     format!("{at:8.3} s  refresh{scope}: {}; took {took:.1} ms; {outcome}\n", refresh.reason)
 }
 

@@ -170,7 +170,8 @@ impl Replay<'_> {
                 // One record at a time. Any record that was sent after a refused one would be
                 // repeated by each later run.
                 if let Err(error) = send_back(&self.producer, &letter).await {
-                    (position, failure) = (letter.offset, Some(error));
+                    position = letter.offset;
+                    failure = Some(error);
                     break;
                 }
                 self.count += 1;

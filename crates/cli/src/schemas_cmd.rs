@@ -107,7 +107,8 @@ async fn list(
         say("there are no subjects; add one with `milena schemas register SUBJECT FILE`");
         return Ok(Outcome::Done);
     }
-    let (mut rows, mut outcome) = (Vec::new(), Outcome::Done);
+    let mut rows = Vec::new();
+    let mut outcome = Outcome::Done;
     for chunk in wanted.chunks(CONCURRENT_REQUESTS) {
         let requests = chunk.iter().cloned().map(|(subject, version)| {
             let registry = registry.clone();

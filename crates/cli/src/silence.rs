@@ -40,7 +40,8 @@ pub(crate) fn report_silence(
     if cluster.is_started() || limit.is_some_and(|limit| limit.time <= SILENCE) {
         return;
     }
-    let (is_remote, early_exit) = (cluster.is_remote(), Arc::clone(&cluster.early_exit));
+    let is_remote = cluster.is_remote();
+    let early_exit = Arc::clone(&cluster.early_exit);
     tokio::spawn(async move {
         sleep(SILENCE).await;
         let view = metadata.view();

@@ -29,14 +29,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     producer.partitions_for("orders").await?;
     consumer.subscribe(["orders"])?;
 
-    let (shop, billing) = (producer.clone(), consumer.control());
+    let shop = producer.clone();
+    let billing = consumer.control();
     let page = move || {
         let mut metrics = shop.metrics();
         metrics.extend(billing.metrics());
         metrics.to_prometheus()
     };
     if serves {
-        let (listener, page) = (TcpListener::bind("127.0.0.1:9405")?, page.clone());
+        let listener = TcpListener::bind("127.0.0.1:9405")?;
+        let page = page.clone();
         println!("the metrics are at http://{}/metrics", listener.local_addr()?);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {

@@ -50,7 +50,8 @@ pub fn wait<F: IntoFuture>(future: F) -> F::Output {
     }
 
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    let (mut future, mut cx) = (pin!(future.into_future()), Context::from_waker(&waker));
+    let mut future = pin!(future.into_future());
+    let mut cx = Context::from_waker(&waker);
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut cx) {
             return output;

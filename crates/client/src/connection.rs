@@ -105,7 +105,8 @@ enum Progress {
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     fn new(id: ConnectionId, stream: S, events: &'a mpsc::Sender<Event>) -> Self {
-        let (inbox, outbox) = (ReceiveBuffer::default(), Outbox::default());
+        let inbox = ReceiveBuffer::default();
+        let outbox = Outbox::default();
         Self {
             id,
             stream,
@@ -309,8 +310,8 @@ mod tests {
     /// frame and hangs up.
     async fn end_after_large_response(is_handshake: bool) -> String {
         let (stream, mut broker) = tokio::io::duplex(2 * MAX_HANDSHAKE_FRAME);
-        let ((events, _received), (requests, mut frames)) =
-            (mpsc::channel(100), mpsc::unbounded_channel());
+        let (events, _received) = mpsc::channel(100);
+        let (requests, mut frames) = mpsc::unbounded_channel();
         let request =
             Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
         assert!(requests.send(request).is_ok());
@@ -332,8 +333,8 @@ mod tests {
     async fn unhealthy_65_part_of_a_response_is_progress() {
         for (is_handshake, expected_reports) in [(false, 5), (true, 0)] {
             let (stream, mut broker) = tokio::io::duplex(100);
-            let ((events, mut received), (requests, mut frames)) =
-                (mpsc::channel(100), mpsc::unbounded_channel());
+            let (events, mut received) = mpsc::channel(100);
+            let (requests, mut frames) = mpsc::unbounded_channel();
             let request =
                 Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
             assert!(requests.send(request).is_ok());
@@ -384,8 +385,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn frames_are_written_whole_and_reported_if_wanted() {
         let (stream, mut broker) = tokio::io::duplex(3);
-        let ((events, mut received), (requests, mut frames)) =
-            (mpsc::channel(1_000), mpsc::unbounded_channel());
+        let (events, mut received) = mpsc::channel(1_000);
+        let (requests, mut frames) = mpsc::unbounded_channel();
         let mut expected = Vec::new();
         for number in 0..=u8::MAX {
             let chunks = vec![Bytes::from(vec![number; 4]), Bytes::from(vec![!number])];
@@ -429,8 +430,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stalled_stream_leaves_frames_in_the_queue() {
         let (stream, _broker) = tokio::io::duplex(1);
-        let ((events, _received), (requests, mut frames)) =
-            (mpsc::channel(1), mpsc::unbounded_channel());
+        let (events, _received) = mpsc::channel(1);
+        let (requests, mut frames) = mpsc::unbounded_channel();
         for _ in 0..Outbox::CAPACITY + 10 {
             let chunks = vec![Bytes::from_static(b"request")];
             assert!(requests.send(Outgoing { chunks, notify: false, is_handshake: false }).is_ok());

@@ -260,7 +260,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 None => std::future::pending().await,
             }
         };
-        let (signal, events) = (&self.signal, &mut self.events);
+        let signal = &self.signal;
+        let events = &mut self.events;
         let wake = poll_fn(|cx| {
             if let Poll::Ready(event) = events.poll_recv(cx) {
                 return Poll::Ready(event);
@@ -299,8 +300,10 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             Command::Resolve { node, host, port } => self.resolve(node, host, port),
             Command::Connect { connection, host, port, address, .. } => {
                 let (frames, queue) = mpsc::unbounded_channel();
-                let (channels, name) = (Arc::clone(&self.channels), Arc::clone(&host));
-                let (report, max_frame) = (self.report.clone(), self.max_frame);
+                let channels = Arc::clone(&self.channels);
+                let name = Arc::clone(&host);
+                let report = self.report.clone();
+                let max_frame = self.max_frame;
                 let _task = OwnedTask::spawn(&self.clock.machine, async move {
                     let broker = HostPort { host: &name, port };
                     connection::run(
@@ -395,7 +398,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
 
     /// Resolves a host name without blocking the driver (behaviour unhealthy_39).
     fn resolve(&self, node: NodeId, host: Arc<str>, port: u16) {
-        let (report, machine) = (self.report.clone(), self.clock.machine.clone());
+        let report = self.report.clone();
+        let machine = self.clock.machine.clone();
         let channels = Arc::clone(&self.channels);
         spawn_task(&self.clock.machine, async move {
             let result = channels.connector.resolve(&machine, HostPort { host: &host, port }).await;
@@ -545,8 +549,8 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let clock = Arc::new(Clock::new());
-        let ((response, answered), (report, reported)) =
-            (std::sync::mpsc::channel(), std::sync::mpsc::channel());
+        let (response, answered) = std::sync::mpsc::channel();
+        let (report, reported) = std::sync::mpsc::channel();
         let connection = ConnectionId(1);
         let engine = StandsStill {
             clock: Arc::clone(&clock),
@@ -628,8 +632,10 @@ mod tests {
     fn unhealthy_64_close_is_noticed_before_a_send_after_a_pause()
     -> Result<(), Box<dyn std::error::Error>> {
         let peer = std::net::TcpListener::bind("127.0.0.1:0")?;
-        let (clock, signal) = (Arc::new(Clock::new()), Arc::<Signal>::default());
-        let (connection, address) = (ConnectionId(1), peer.local_addr()?);
+        let clock = Arc::new(Clock::new());
+        let signal = Arc::<Signal>::default();
+        let connection = ConnectionId(1);
+        let address = peer.local_addr()?;
         let (report, reported) = std::sync::mpsc::channel();
         let engine = WakesWithRecord {
             clock: Arc::clone(&clock),

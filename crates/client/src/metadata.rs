@@ -35,7 +35,8 @@ impl MetadataWatch {
     pub fn view(&self) -> Arc<MetadataView> {
         if let Err(error) = self.clock.process.check() {
             let mut view = MetadataView::clone(&self.handle.view_full());
-            (view.closed, view.fatal) = (true, Some(error.to_string().into()));
+            view.closed = true;
+            view.fatal = Some(error.to_string().into());
             return Arc::new(view);
         }
         self.handle.view_full()
@@ -129,7 +130,8 @@ pub(crate) async fn unless_refused<T>(
     metadata: &MetadataHandle,
     call: impl Future<Output = T>,
 ) -> Result<T> {
-    let (mut call, mut watch) = (pin!(call), None);
+    let mut call = pin!(call);
+    let mut watch = None;
     poll_fn(|cx| {
         if let Poll::Ready(outcome) = call.as_mut().poll(cx) {
             return Poll::Ready(Ok(outcome));

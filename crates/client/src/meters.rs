@@ -101,7 +101,9 @@ impl DriverMeter {
             .time(SensorId::Turns, now - self.turn_at)
             .time(SensorId::IoTime, busy - self.busy)
             .time(SensorId::IoWaitTime, idle - self.idle);
-        (self.turn_at, self.busy, self.idle) = (now, busy, idle);
+        self.turn_at = now;
+        self.busy = busy;
+        self.idle = idle;
     }
 }
 
@@ -111,7 +113,8 @@ impl DriverMeter {
 pub(crate) async fn publish_periodically(metrics: Arc<ClientMetrics>, clock: Arc<Clock>) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let (metrics, now) = (Arc::clone(&metrics), clock.now());
+        let metrics = Arc::clone(&metrics);
+        let now = clock.now();
         // Ignore a panic of the recorder.
         let _ = tokio::task::spawn_blocking(move || metrics.snapshot(now).publish()).await;
     }

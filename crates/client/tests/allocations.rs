@@ -83,7 +83,8 @@ fn clients_do_not_allocate_for_each_record() -> TestResult {
         Ok(deliveries.all().await?)
     })?;
     check("poll", async {
-        let (mut consumer, mut headers) = (Consumer::builder(cluster.bootstrap()).build()?, 0);
+        let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
+        let mut headers = 0;
         consumer.assign([(TopicPartition::new("t", 0), StartAt::Beginning)])?;
         while headers < RECORDS {
             for record in &consumer.poll().await?.ok_or("closed")? {
@@ -96,7 +97,8 @@ fn clients_do_not_allocate_for_each_record() -> TestResult {
         let builder = Consumer::builder(cluster.bootstrap()).group("batches");
         let mut member = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
         member.subscribe(["t"])?;
-        let (done, mut count) = (tokio::sync::Notify::new(), 0);
+        let done = tokio::sync::Notify::new();
+        let mut count = 0;
         let run = member.process_batches().run_until(done.notified(), |records| {
             count += records.len();
             if count == RECORDS {

@@ -55,7 +55,8 @@ fn connections_61_clients_of_the_parent_fail_after_a_fork() -> Result<(), Box<dy
     let address = broker.bootstrap();
     let admin = Admin::new(&address)?;
     wait(admin.create_topic(NewTopic::new("t").partitions(1)))?;
-    let (record, partition) = (Record::to("t").value("v"), TopicPartition::new("t", 0));
+    let record = Record::to("t").value("v");
+    let partition = TopicPartition::new("t", 0);
     let producer = Producer::builder(&address).set("linger.ms", "60000").build()?;
     let mut delivery = wait(producer.send(record))?;
     let mut transactional = wait(Producer::builder(&address).transactional("x").build())?;
@@ -66,7 +67,8 @@ fn connections_61_clients_of_the_parent_fail_after_a_fork() -> Result<(), Box<dy
     let mut worker =
         ShareConsumer::from_properties([("bootstrap.servers", &*address), ("group.id", "s")])
             .build()?;
-    let (inherited, pending) = (producer.clone(), &mut delivery);
+    let inherited = producer.clone();
+    let pending = &mut delivery;
 
     in_child(move || {
         assert_forked(wait(inherited.send(record)));

@@ -346,7 +346,8 @@ impl Command {
         let mut track = serde_path_to_error::Track::new();
         Self::deserialize(serde_path_to_error::Deserializer::new(nested, &mut track)).map_err(
             |error| {
-                let (path, text) = (track.path(), error.to_string());
+                let path = track.path();
+                let text = error.to_string();
                 if path.iter().next().is_some() {
                     return format!("{path}: {text}");
                 }

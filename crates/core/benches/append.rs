@@ -124,7 +124,8 @@ fn main() {
 fn measure(args: &Args, threads: usize) -> Measured {
     let (harness, shared, topic) = connected(args);
     let records = args.records / threads as u64;
-    let (engine, cluster) = (harness.engine, harness.peer.cluster);
+    let engine = harness.engine;
+    let cluster = harness.peer.cluster;
     let stop = Arc::new(AtomicBool::new(false));
     let start = Clock::now();
     let driver = {
@@ -134,7 +135,9 @@ fn measure(args: &Args, threads: usize) -> Measured {
     };
     let callers: Vec<_> = (0..threads)
         .map(|_| {
-            let (shared, topic, args) = (Arc::clone(&shared), Arc::clone(&topic), args.clone());
+            let shared = Arc::clone(&shared);
+            let topic = Arc::clone(&topic);
+            let args = args.clone();
             thread::spawn(move || call(&shared, &topic, records, &args, start))
         })
         .collect();
@@ -256,7 +259,8 @@ fn drive(
     stop: &AtomicBool,
 ) -> (u64, u64, u64) {
     let cpu = thread_cpu();
-    let (mut batches, mut requests) = (0, 0);
+    let mut batches = 0;
+    let mut requests = 0;
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut responses: Vec<(ConnectionId, milena_protocol::Frame)> = Vec::new();
     let (jobs, waiting) = channel::<Box<dyn Job>>();

@@ -322,7 +322,8 @@ impl Error {
 
     /// Puts `context` and a colon before the text.
     pub fn context(self, context: impl fmt::Display) -> Self {
-        let (text, advice) = (format!("{context}: {}", self.0.cause), self.0.advice);
+        let text = format!("{context}: {}", self.0.cause);
+        let advice = self.0.advice;
         self.with_text(text).with_advice(advice)
     }
 

@@ -307,7 +307,8 @@ impl Warnings {
             count += 1;
         }
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
-        let (verb, seconds) = (activity.verb(), duration.as_secs());
+        let verb = activity.verb();
+        let seconds = duration.as_secs();
         let text =
             format!("cannot {verb} {subject}{others} (still trying after {seconds} s): {cause}");
         match self.observer.0.get() {

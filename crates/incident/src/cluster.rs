@@ -119,7 +119,8 @@ impl IncidentCluster {
             Cluster::Embedded(cluster) => cluster.inject_fault(),
             Cluster::Remote(cluster) => {
                 cluster.has_injected_fault = true;
-                let (began, started) = (Instant::now(), start(&cluster.fault));
+                let began = Instant::now();
+                let started = start(&cluster.fault);
                 // Store the process before the first `await`, so that `close` can always stop it.
                 *cluster.fault_command.lock() = started.as_ref().ok().map(Child::id);
                 let running = cluster.fault_command.clone();
@@ -198,7 +199,9 @@ impl Remote {
             view.cluster.nodes().map(|node| node.id).take(MAX_BROKERS).collect();
         let made_topic =
             make_topic(&admin, &brokers, &args.topic).await?.then(|| args.topic.clone());
-        let (bootstrap, fault, heal) = (bootstrap.to_owned(), fault.to_owned(), args.heal.clone());
+        let bootstrap = bootstrap.to_owned();
+        let fault = fault.to_owned();
+        let heal = args.heal.clone();
         Ok(Box::new(Self {
             bootstrap,
             fault,

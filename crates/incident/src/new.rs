@@ -95,9 +95,11 @@ async fn send(
         sleep(pause).await;
         for record in schedule.take_due() {
             meter.begin(record.number, record.due, record.partition);
-            let (producer, meter, events) =
-                (Arc::clone(&producer), Arc::clone(&meter), events.clone());
-            let (topic, schedule) = (Arc::clone(&schedule.topic), schedule.clone());
+            let producer = Arc::clone(&producer);
+            let meter = Arc::clone(&meter);
+            let events = events.clone();
+            let topic = Arc::clone(&schedule.topic);
+            let schedule = schedule.clone();
             // Each record has its own task, so that one that waits for the buffer does not block
             // the others. The order does not matter here.
             deliveries.spawn(async move {
@@ -107,7 +109,8 @@ async fn send(
                     if outcome.is_ok() { RecordStatus::Acknowledged } else { RecordStatus::Failed },
                 );
                 if let Err(error) = outcome {
-                    let (at, who) = (schedule.now(), "new");
+                    let at = schedule.now();
+                    let who = "new";
                     let _ = events.send(Event::Failed { at, who, error: error.to_string() }).await;
                 }
             });

@@ -128,7 +128,8 @@ fn send(
             meter.end(record.number, status);
         }
         if let Err(error) = sent {
-            let (at, who) = (schedule.now(), "old");
+            let at = schedule.now();
+            let who = "old";
             let _ = events.blocking_send(Event::Failed { at, who, error: error.to_string() });
         }
     }

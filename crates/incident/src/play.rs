@@ -238,7 +238,8 @@ impl<'a> IncidentRun<'a> {
 
     fn show_waits(&mut self) -> anyhow::Result<()> {
         let now = self.start.elapsed();
-        let (old, new) = (self.old.take_longest_wait(now), self.new.take_longest_wait(now));
+        let old = self.old.take_longest_wait(now);
+        let new = self.new.take_longest_wait(now);
         self.output.mark_times(self.fault, self.moved);
         self.output.show_waits(now, old, new)
     }

@@ -43,7 +43,8 @@ const STYLE: &str = "\
 /// Draws the results as an SVG image.
 pub(crate) fn svg(summary: &Summary, length: Duration, subtitle: &str) -> String {
     let length = length.max(Duration::from_millis(1));
-    let (old, new) = (Points::of(&summary.old, length), Points::of(&summary.new, length));
+    let old = Points::of(&summary.old, length);
+    let new = Points::of(&summary.new, length);
     let in_between = summary.new.iter().filter(|sample| {
         let moved = summary.moved.unwrap_or(length);
         (summary.fault..moved).contains(&sample.due) && !summary.touched.contains(&sample.partition)
@@ -125,7 +126,8 @@ impl Scale {
     }
 
     fn y(&self, wait: Duration) -> f64 {
-        let (lowest, highest) = (f64::from(self.lowest), f64::from(self.highest));
+        let lowest = f64::from(self.lowest);
+        let highest = f64::from(self.highest);
         let power = wait.as_secs_f64().max(1e-9).log10().clamp(lowest, highest);
         BOTTOM - (BOTTOM - TOP) * (power - lowest) / (highest - lowest)
     }
@@ -170,7 +172,8 @@ impl Plot<'_> {
         text(out, LEFT, 28.0, "title", "A broker's host dies: how long records waited");
         text(out, LEFT, 48.0, "quiet", self.subtitle);
         let entry = |out: &mut String, column: f64, row: f64, class: &str, label: &str| {
-            let (x, y) = (LEFT + 330.0 * column, 68.0 + 20.0 * row);
+            let x = LEFT + 330.0 * column;
+            let y = 68.0 + 20.0 * row;
             _ = if class == "held" {
                 let y = y - 7.0;
                 writeln!(
@@ -243,8 +246,10 @@ impl Plot<'_> {
     /// Marks the refreshes of the old producer that were blocked.
     fn held_up(&self, out: &mut String) {
         for refresh in self.summary.held_up() {
-            let (from, to) = (self.scale.x(refresh.began()), self.scale.x(refresh.at));
-            let (width, height) = ((to - from).max(1.5), BOTTOM - TOP);
+            let from = self.scale.x(refresh.began());
+            let to = self.scale.x(refresh.at);
+            let width = (to - from).max(1.5);
+            let height = BOTTOM - TOP;
             _ = writeln!(
                 out,
                 "<rect class=\"held\" x=\"{from:.1}\" y=\"{TOP}\" width=\"{width:.1}\" \
@@ -354,8 +359,10 @@ mod tests {
 
     #[test]
     fn scale_is_logarithmic_and_limited_to_the_plot() {
-        let (play, length) = (play(), Duration::from_secs(50));
-        let (old, new) = (Points::of(&play.old, length), Points::of(&play.new, length));
+        let play = play();
+        let length = Duration::from_secs(50);
+        let old = Points::of(&play.old, length);
+        let new = Points::of(&play.new, length);
         let scale = Scale::of(&old, &new, length);
         assert_eq!((scale.lowest, scale.highest), (-3, 1));
         let y = |millis| scale.y(Duration::from_millis(millis));

@@ -106,7 +106,9 @@ impl Probe {
     ) -> anyhow::Result<Self> {
         let probe = Self { ended: Arc::default() };
         for broker in brokers {
-            let (ended, seen, topic) = (Arc::clone(&probe.ended), seen.clone(), topic.to_owned());
+            let ended = Arc::clone(&probe.ended);
+            let seen = seen.clone();
+            let topic = topic.to_owned();
             let producer = SyncProducer::new(
                 broker.clone(),
                 "milena-incident-probe",

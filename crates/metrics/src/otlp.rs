@@ -87,7 +87,9 @@ pub fn encode(metrics: &Metrics, header: &PayloadHeader) -> Vec<u8> {
 /// The payload is malformed, or its metrics would take too much memory.
 pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadError> {
     let data = MetricsData::decode(payload).map_err(|error| PayloadError(error.to_string()))?;
-    let (mut metrics, mut series, mut bytes) = (Metrics::default(), BTreeSet::new(), 0);
+    let mut metrics = Metrics::default();
+    let mut series = BTreeSet::new();
+    let mut bytes = 0;
     for ResourceMetrics { resource, scopes } in data.resources {
         let of_resource = add_attributes(labels, &resource.unwrap_or_default().attributes);
         for OtlpMetric { name, gauge, sum } in scopes.into_iter().flat_map(|scope| scope.metrics) {

@@ -124,7 +124,9 @@ fn json() -> Vec<u8> {
     let mut state = 1u64;
     while data.len() < 256 * 1024 {
         state = next(state);
-        let (id, place, magnitude) = (state >> 40, state % 37, state % 90);
+        let id = state >> 40;
+        let place = state % 37;
+        let magnitude = state % 90;
         data.extend_from_slice(
             format!(
                 r#"{{"id":"nc{id}","time":{},"place":"{place} km NW of Somewhere, CA","mag":{}.{}}}"#,

@@ -58,12 +58,13 @@ impl MockMetadata {
         for topic in &mut response.topics {
             let name = topic.name.as_deref().unwrap_or_default();
             if let Some(code) = self.topic_errors.get(name).filter(|code| !code.is_ok()) {
-                (topic.error_code, topic.partitions) = (*code, Vec::new());
+                topic.error_code = *code;
+                topic.partitions = Vec::new();
             }
             for partition in &mut topic.partitions {
                 if self.leaderless.contains(&TopicPartition::new(name, partition.partition_index)) {
-                    (partition.error_code, partition.leader_id) =
-                        (ErrorCode::LEADER_NOT_AVAILABLE, -1);
+                    partition.error_code = ErrorCode::LEADER_NOT_AVAILABLE;
+                    partition.leader_id = -1;
                 }
             }
         }
@@ -323,7 +324,8 @@ impl<C: ClientContext> MockCluster<'_, C> {
     /// Sends the consumers of a partition to a broker, which gets a replica. The id −1 ends that.
     pub fn partition_follower(&self, topic: &str, partition: i32, broker: i32) -> KafkaResult<()> {
         let name = TopicPartition::new(topic, partition);
-        let (leader, follower) = (self.0.leader_of(&name)?, (broker != -1).then_some(broker));
+        let leader = self.0.leader_of(&name)?;
+        let follower = (broker != -1).then_some(broker);
         if follower.is_some_and(|id| id != leader) {
             self.0.add_replicas(&name, &[leader, broker])?;
         }
@@ -342,8 +344,8 @@ impl<C: ClientContext> MockCluster<'_, C> {
     ) -> KafkaResult<()> {
         self.0.leader_of(&TopicPartition::new(topic, partition))?;
         self.0.cluster.mock_partition(topic, partition, |mocked| {
-            (mocked.follower_start, mocked.follower_end) =
-                (low, high.filter(|offset| *offset >= 0));
+            mocked.follower_start = low;
+            mocked.follower_end = high.filter(|offset| *offset >= 0);
         });
         Ok(())
     }

@@ -164,7 +164,9 @@ mod tests {
     /// A new task waits each 10 ms, and no notification comes.
     #[test]
     fn rdkafka_33_ended_waits_do_not_keep_their_tasks() {
-        let (mut waiters, started_at, mut removed) = (Waiters::default(), Instant::now(), 0);
+        let mut waiters = Waiters::default();
+        let started_at = Instant::now();
+        let mut removed = 0;
         for step in 0..1_000 {
             let waker = Waker::from(ThreadWaker::new());
             removed += waiters.add(&waker, || started_at + Duration::from_millis(10 * step)).len();

@@ -104,7 +104,8 @@ struct Fixture {
 
 impl Fixture {
     fn new(compression: &str) -> Self {
-        let (turn, dir) = (TURN.lock(), tempfile::tempdir().unwrap());
+        let turn = TURN.lock();
+        let dir = tempfile::tempdir().unwrap();
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.enable_all().on_thread_start(|| IS_BROKER.set(true)).build().unwrap();
         let broker = runtime.block_on(Broker::start(BrokerConfig::new(dir.path()))).unwrap();
@@ -195,7 +196,8 @@ impl Fixture {
             }
             ConsumerKind::Stream => {
                 let mut member = self.member(setting);
-                let (control, mut stream) = (member.control(), member.stream());
+                let control = member.control();
+                let mut stream = member.stream();
                 let mut next = || wait(stream.next()).unwrap().unwrap().partition;
                 run(&mut next, &|id| control.pause(&partition(id)).unwrap());
             }
@@ -259,7 +261,8 @@ fn consumer_94_sleeping_reader_holds_only_its_records() {
 fn consumer_94_small_responses_hold_only_their_records() {
     let fixture = Fixture::new("none");
     let member = fixture.member(("fetch.min.bytes", "1"));
-    let (control, started_at) = (member.control(), Instant::now());
+    let control = member.control();
+    let started_at = Instant::now();
     assert_bounded("small responses", || {
         for count in 1..=60 {
             fixture.write(0, &[5_000]);

@@ -34,7 +34,8 @@ async fn main() -> Result<(), milena::BoxError> {
     producer.send_and_wait(Record::to("purchases").key("Ana"), &sent).await?;
     println!("subjects: {:?}", registry.subjects().await?);
 
-    let (deserializer, done) = (AvroDeserializer::new(&registry), Notify::new());
+    let deserializer = AvroDeserializer::new(&registry);
+    let done = Notify::new();
     let builder = Consumer::builder(cluster.bootstrap()).group("billing");
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["purchases"])?;

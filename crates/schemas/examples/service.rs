@@ -63,7 +63,8 @@ struct Database(PathBuf);
 impl Database {
     /// Booking a purchase twice has the same effect as booking it once.
     async fn book(&self, purchase: &Purchase) -> io::Result<()> {
-        let (path, cents) = (self.0.join(purchase.id.to_string()), purchase.cents);
+        let path = self.0.join(purchase.id.to_string());
+        let cents = purchase.cents;
         tokio::task::spawn_blocking(move || std::fs::write(path, cents.to_string())).await?
     }
 }
@@ -161,7 +162,8 @@ mod tests {
         let directory = tempfile::tempdir()?;
         let ledger = directory.path().join("ledger"); // It is missing, so the database is down.
         let probes = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, stop) = (probes.local_addr()?, Notify::new());
+        let address = probes.local_addr()?;
+        let stop = Notify::new();
         let service =
             serve(&bootstrap, &registry, Database(ledger.clone()), probes, stop.notified());
         let scenario = async {
@@ -179,7 +181,8 @@ mod tests {
         };
         tokio::try_join!(service, scenario)?;
 
-        let (deserializer, mut total) = (AvroDeserializer::new(&registry), 0);
+        let deserializer = AvroDeserializer::new(&registry);
+        let mut total = 0;
         for record in cluster.records("invoices").await? {
             total += deserializer.value::<Invoice>(&record).await?.cents;
         }
@@ -210,7 +213,8 @@ mod tests {
         let mut interval = tokio::time::interval(Duration::from_millis(20));
         for _ in 0..3_000 {
             interval.tick().await;
-            let (mut socket, mut response) = (TcpStream::connect(address).await?, String::new());
+            let mut socket = TcpStream::connect(address).await?;
+            let mut response = String::new();
             socket.write_all(b"GET /ready HTTP/1.0\r\n\r\n").await?;
             socket.read_to_string(&mut response).await?;
             if response.contains(status) {

@@ -55,8 +55,8 @@ impl JsonDecoder {
     /// # Errors
     /// The schema has no such message.
     pub fn local(schema: ParsedSchema, message: Option<&str>) -> Result<Self> {
-        let (is_message_named, message) =
-            (message.is_some(), schema.codec().find_message(message)?);
+        let is_message_named = message.is_some();
+        let message = schema.codec().find_message(message)?;
         Ok(Self(Source::Local { schema, message, is_message_named }))
     }
 
@@ -72,12 +72,14 @@ impl JsonDecoder {
         part: Part,
         out: &mut Vec<u8>,
     ) -> Result<SchemaInfo> {
-        let (original, record) = (record, &*record.to_consumer_record());
+        let original = record;
+        let record = &*record.to_consumer_record();
         let Some(data) = data_of(record, part) else {
             out.extend(b"null");
             return Ok(SchemaInfo::default());
         };
-        let (framed, start) = (Framed::new(record, part, data), out.len());
+        let framed = Framed::new(record, part, data);
+        let start = out.len();
         let result = match (&self.0, framed) {
             (Source::Registry(registry), Ok(framed)) => {
                 let known = registry.known_schema(framed.id).await;
@@ -127,7 +129,8 @@ fn print(
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<(SchemaInfo, usize)> {
-    let (format, unread) = (schema.format(), schema.codec().decode_json(message, payload, out)?);
+    let format = schema.format();
+    let unread = schema.codec().decode_json(message, payload, out)?;
     let message =
         (format == Format::Protobuf).then(|| schema.codec().record_name(message)).flatten();
     Ok((SchemaInfo { id: None, format: Some(format), message }, unread))
@@ -230,8 +233,8 @@ impl JsonEncoder {
 
     fn new(schema: ParsedSchema, message: Option<&str>, id: Option<i32>) -> Result<Self> {
         schema.prepare_validation()?;
-        let (is_message_named, message) =
-            (message.is_some(), schema.codec().find_message(message)?);
+        let is_message_named = message.is_some();
+        let message = schema.codec().find_message(message)?;
         let prefix = id.map(|id| SchemaId::Number(id).to_bytes(&message)).unwrap_or_default();
         Ok(Self { schema, message, is_message_named, id, prefix })
     }
@@ -255,7 +258,8 @@ impl JsonEncoder {
     /// The text is not JSON, or does not fit the schema. The error names the field.
     #[doc(hidden)]
     pub fn encode(&self, json: &[u8], out: &mut Vec<u8>) -> Result<()> {
-        let (other, start) = (self.other_message(json)?, out.len());
+        let other = self.other_message(json)?;
+        let start = out.len();
         match (&other, self.id) {
             (Some(message), Some(id)) => out.extend(SchemaId::Number(id).to_bytes(message)),
             _ => out.extend(&self.prefix),

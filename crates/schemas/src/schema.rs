@@ -53,7 +53,9 @@ impl Format {
 /// Replaces the comments in JSON with spaces. Line breaks stay, so that errors name the right line
 /// and column.
 fn without_comments(mut text: &str) -> String {
-    let (mut json, mut is_in_string, mut is_escaped) = (String::new(), false, false);
+    let mut json = String::new();
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     while let Some(first) = text.chars().next() {
         let comment_length = match text.get(..2) {
             Some("//") if !is_in_string => Some(text.find(['\n', '\r']).unwrap_or(text.len())),

@@ -155,7 +155,8 @@ impl<'a> Framed<'a> {
         &self,
         read: impl FnOnce(&[i32], &'a [u8]) -> Result<T>,
     ) -> Result<T> {
-        let (mut payload, mut indexes) = (self.payload, [0; INDEXES_MAX]);
+        let mut payload = self.payload;
+        let mut indexes = [0; INDEXES_MAX];
         let count = match &self.header {
             Some(header) => read_indexes(&mut &header[..], &mut indexes),
             None => read_indexes(&mut payload, &mut indexes),

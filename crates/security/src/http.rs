@@ -371,7 +371,8 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
     let is_end = |error: &io::Error| !has_length && error.kind() == io::ErrorKind::UnexpectedEof;
     // Collect the parts separately, because a growing buffer would leave copies of a token in freed
     // memory.
-    let (mut parts, mut size) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut size = 0;
     while let Some(frame) = response.frame().await {
         let data = match frame {
             // Many servers close without close_notify.

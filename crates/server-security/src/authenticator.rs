@@ -199,7 +199,8 @@ impl SaslServerAuthenticator {
         if let Some(session) =
             self.session.as_ref().filter(|session| session.mechanism != attempt.mechanism)
         {
-            let (old, new) = (session.mechanism.name(), attempt.mechanism.name());
+            let old = session.mechanism.name();
+            let new = attempt.mechanism.name();
             return Err(format!("the client logged in with {old}, and cannot change to {new}"));
         }
         let mut token = frame.clone();

@@ -113,7 +113,8 @@ fn params(subject: &str, hosts: &[&str], validity: Range<SystemTime>) -> Result<
     let date = |time: SystemTime| {
         rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(UNIX_EPOCH).unwrap_or_default()
     };
-    (params.not_before, params.not_after) = (date(validity.start), date(validity.end));
+    params.not_before = date(validity.start);
+    params.not_after = date(validity.end);
     params.serial_number = Some(random_bytes::<16>().to_vec().into());
     params.key_identifier_method = KeyIdMethod::PreSpecified(random_bytes::<20>().to_vec());
     Ok(params)

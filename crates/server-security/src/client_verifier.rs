@@ -124,7 +124,8 @@ mod tests {
         ssl.set("ssl.keystore.key", &read("unusual/p256.key")).unwrap();
         ssl.set("ssl.enabled.protocols", version).unwrap();
         let tls = ServerTls::open(&ssl, SslClientAuth::Requested, Default::default()).unwrap();
-        let (mut client, mut server) = (ssl.client_config().unwrap(), tls.config());
+        let mut client = ssl.client_config().unwrap();
+        let mut server = tls.config();
         let pem = Pem::parse((read(chain) + &read(key)).as_bytes()).unwrap();
         let key = signing_key(pem.private_key(None).unwrap()).unwrap();
         Arc::make_mut(&mut client).client_auth_cert_resolver =

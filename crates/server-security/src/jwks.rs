@@ -128,7 +128,8 @@ impl JsonWebKey {
             ("sig", "OKP") => (text("crv")?, bytes("x")?),
             _ => return None,
         };
-        let (id, algorithm) = (text("kid").map(str::to_owned), text("alg").map(str::to_owned));
+        let id = text("kid").map(str::to_owned);
+        let algorithm = text("alg").map(str::to_owned);
         Some(Self { id, algorithm, kind: kind.to_owned(), public_key })
     }
 }

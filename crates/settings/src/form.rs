@@ -61,7 +61,8 @@ impl Number {
             Bound::Excluded(limit) => i128::from(*limit) + step,
             Bound::Unbounded => open,
         };
-        let (min, max) = (limit(start, 1, i64::MIN.into()), limit(end, -1, u64::MAX.into()));
+        let min = limit(start, 1, i64::MIN.into());
+        let max = limit(end, -1, u64::MAX.into());
         Self { config_type, min, max, can_be_unlimited: false }
     }
 
@@ -93,7 +94,8 @@ impl Number {
     }
 
     fn describe_range(&self, unit: &str, max_of_type: i128) -> String {
-        let (min, max) = (self.min, self.max.min(max_of_type));
+        let min = self.min;
+        let max = self.max.min(max_of_type);
         let unlimited = if self.can_be_unlimited { ", or -1 for no limit" } else { "" };
         if max >= i64::MAX.into() {
             format!("a whole number{unit}, {min} or more{unlimited}")

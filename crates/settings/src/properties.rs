@@ -43,8 +43,10 @@ pub fn parse(text: &str) -> Result<Vec<(String, String)>, MalformedEscape> {
 /// does not replace escapes.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let mut settings = Vec::new();
-    let (mut setting, mut first_number) = (String::new(), 0);
-    let (mut rest, mut number) = (text, 0);
+    let mut setting = String::new();
+    let mut first_number = 0;
+    let mut rest = text;
+    let mut number = 0;
     while !rest.is_empty() {
         let (line, after) = rest.split_once(['\r', '\n']).unwrap_or((rest, ""));
         rest = rest[line.len()..].strip_prefix("\r\n").unwrap_or(after);

@@ -37,7 +37,8 @@ impl BranchCounter {
     /// # Errors
     /// The sources cannot be read, or `out` fails.
     pub fn report(&self, out: &mut dyn Write) -> io::Result<()> {
-        let (root, visits) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), self.0.lock());
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let visits = self.0.lock();
         let mut branches = Vec::new();
         for folder in SOURCES {
             fs::metadata(root.join(folder))?;
@@ -101,7 +102,8 @@ mod tests {
 
     #[test]
     fn branch_without_a_visit_is_named() {
-        let (counter, mut report) = (BranchCounter::default(), Vec::new());
+        let counter = BranchCounter::default();
+        let mut report = Vec::new();
         let subscriber = tracing_subscriber::registry().with(counter.clone());
         tracing::subscriber::with_default(subscriber, || crate::run(1, crate::Options::default()));
         counter.report(&mut report).unwrap();

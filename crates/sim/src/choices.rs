@@ -532,8 +532,8 @@ mod tests {
             )
         };
         for seed in 0..50 {
-            let (choices, mut forced) =
-                (SeedChoices::new(seed, Forced::default()), Forced::default());
+            let choices = SeedChoices::new(seed, Forced::default());
+            let mut forced = Forced::default();
             let world = play(&choices);
             forced.turn_off("*");
             choices

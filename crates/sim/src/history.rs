@@ -132,7 +132,8 @@ impl RecordId {
     #[must_use]
     pub fn parse(value: &[u8]) -> Option<Self> {
         let mut parts = value.splitn(3, |byte| *byte == b'/').map(|part| str::from_utf8(part).ok());
-        let (producer, number) = (parts.next()??.parse().ok()?, parts.next()??.parse().ok()?);
+        let producer = parts.next()??.parse().ok()?;
+        let number = parts.next()??.parse().ok()?;
         Some(Self { producer, number })
     }
 

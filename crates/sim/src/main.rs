@@ -159,7 +159,8 @@ fn shrink(seed: u64, mut options: Options) -> Options {
             group.iter().for_each(|name| smaller.forced.turn_off(name));
             let tried = run(seed, smaller.clone());
             if tried.violations.iter().any(|violation| kind(violation) == wanted) {
-                (options, report) = (smaller, tried);
+                options = smaller;
+                report = tried;
             }
         }
     }
@@ -196,11 +197,14 @@ fn parse_range(text: &str) -> Result<Range<u64>> {
 }
 
 fn play_all(seeds: Range<u64>, options: &Options, arguments: &Arguments) -> Result<usize> {
-    let (next, started) = (AtomicU64::new(seeds.start), Instant::now());
-    let (failed, times) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+    let next = AtomicU64::new(seeds.start);
+    let started = Instant::now();
+    let failed = Mutex::new(Vec::new());
+    let times = Mutex::new(Vec::new());
     let tally = Mutex::new(Tally::default());
     let coverage = Mutex::new(BTreeMap::<String, u64>::new());
-    let (statistics, mut plain) = (Mutex::new(Statistics::default()), options.clone());
+    let statistics = Mutex::new(Statistics::default());
+    let mut plain = options.clone();
     plain.forced.turn_on("no-inventions");
     std::thread::scope(|scope| {
         for _ in 0..arguments.jobs.max(1) {
@@ -227,7 +231,9 @@ fn play_all(seeds: Range<u64>, options: &Options, arguments: &Arguments) -> Resu
             });
         }
     });
-    let (mut failed, count, took) = (failed.into_inner(), times.lock().len(), started.elapsed());
+    let mut failed = failed.into_inner();
+    let count = times.lock().len();
+    let took = started.elapsed();
     failed.sort_unstable();
     let mut out = std::io::stdout().lock();
     for (what, seeds) in coverage.into_inner() {

@@ -24,7 +24,8 @@ pub(crate) async fn watch_brokers(sim: Arc<Sim>) {
         {
             host.end(&sim, Ending::PowerCut).await;
             let down = sim.rng("down-time", host.id).time(Duration::ZERO, DOWN_MAX);
-            let (sim, host) = (Arc::clone(&sim), Arc::clone(host));
+            let sim = Arc::clone(&sim);
+            let host = Arc::clone(host);
             tokio::spawn(async move {
                 sleep(down).await;
                 host.start(&sim).await;

@@ -342,7 +342,8 @@ impl Plan {
         self.producers
             .iter_mut()
             .for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
-        (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
+        self.session_timeout = secs(1);
+        self.lag_time_max = secs(1);
         let longest = if self.choices.is_large_world() { 30 } else { 9 };
         self.faults_for = secs(self.choices.rng("faults-for").range(longest / 2, longest));
     }

@@ -145,7 +145,8 @@ async fn play(seed: u64, options: Options) -> Report {
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }
-    let (choices, visits) = (sim.plan.choices.enabled(), sim.visits());
+    let choices = sim.plan.choices.enabled();
+    let visits = sim.visits();
     Report {
         seed,
         violations,

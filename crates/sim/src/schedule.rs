@@ -69,7 +69,8 @@ fn break_client_connections(sim: &Sim) {
 }
 
 async fn complete_operations(sim: &Arc<Sim>) -> Result<(), &'static str> {
-    let (plan, until) = (&sim.plan, Instant::now() + OPERATOR_TIMEOUT);
+    let plan = &sim.plan;
+    let until = Instant::now() + OPERATOR_TIMEOUT;
     if plan.faults.contains(&FaultKind::Quotas)
         || plan.faults.contains(&FaultKind::ConnectionLimits)
     {
@@ -113,7 +114,8 @@ struct Schedule {
 
 impl Schedule {
     async fn run(mut self) {
-        let (sim, until) = (Arc::clone(&self.sim), self.until);
+        let sim = Arc::clone(&self.sim);
+        let until = self.until;
         let pace = match self.kind {
             FaultKind::DeadHost if sim.plan.choices.world() == WorldKind::Failover => {
                 return self.unplug_one_host().await;
@@ -145,7 +147,8 @@ impl Schedule {
                 sim.plan.faults_for,
             ]),
         };
-        let (are_concurrent, mut active_faults) = (self.rng.one_in(3), JoinSet::new());
+        let are_concurrent = self.rng.one_in(3);
+        let mut active_faults = JoinSet::new();
         let mut next_at = Instant::now();
         for round in 0.. {
             next_at += self.rng.time(ms(1), pace);
@@ -172,7 +175,8 @@ impl Schedule {
     /// Lets a broker fail right after an event, or only breaks its clients' connections, so that
     /// they miss its response.
     async fn follow_events(mut self) {
-        let (sim, until) = (Arc::clone(&self.sim), self.until);
+        let sim = Arc::clone(&self.sim);
+        let until = self.until;
         while Instant::now() < until {
             let trigger = self.rng.pick(&[
                 Trigger::Append,
@@ -224,7 +228,8 @@ impl Schedule {
     /// Keeps one leader or coordinator after the other from noticing its successor, just after an
     /// append. Its clients still reach it.
     async fn depose_leaders(mut self) {
-        let (sim, until) = (Arc::clone(&self.sim), self.until);
+        let sim = Arc::clone(&self.sim);
+        let until = self.until;
         loop {
             sleep_until(until.min(Instant::now() + self.rng.time(ms(500), secs(3)))).await;
             let append = sim.next_trigger(|trigger| trigger == Trigger::Append);
@@ -284,7 +289,8 @@ impl Schedule {
                     .map(|host| host.machine())
                     .chain(sim.client_machines())
                     .collect();
-                let (own, other) = (MachineId::Broker(broker), rng.pick(&others));
+                let own = MachineId::Broker(broker);
+                let other = rng.pick(&others);
                 let (from, to) = if rng.percent(50) { (own, other) } else { (other, own) };
                 Fault::OneWay { from, to }
             }
@@ -312,8 +318,10 @@ impl Schedule {
     }
 
     async fn operate(&self, round: u32, broker: i32, lasts: Duration, rng: &mut SimRng) {
-        let (sim, until) = (&self.sim, self.until);
-        let (plan, choices) = (&sim.plan, &sim.plan.choices);
+        let sim = &self.sim;
+        let until = self.until;
+        let plan = &sim.plan;
+        let choices = &sim.plan.choices;
         match self.kind {
             FaultKind::StaleMetadata => {
                 let fault = Fault::Stale {

@@ -120,7 +120,8 @@ impl Worker {
     }
 
     fn acknowledge(&self, record: &ShareRecord, is_implicit: bool) {
-        let (program, id) = (&self.program, InputId::of(record));
+        let program = &self.program;
+        let id = InputId::of(record);
         let is_released = (id.offset == POISONED_OFFSET && program.has("poisoned-record"))
             || program.does("releases", 5);
         let is_rejected = !is_released && program.does("rejects", 5);
@@ -192,7 +193,8 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
 /// Waits until the group has finished all records, or should have finished them.
 pub(crate) async fn wait_for_end(sim: &Sim) {
     let Some(plan) = &sim.plan.share else { return };
-    let (mut until, mut delivered) = (Instant::now() + WORK_TIMEOUT + plan.recovery_time(), 0);
+    let mut until = Instant::now() + WORK_TIMEOUT + plan.recovery_time();
+    let mut delivered = 0;
     while Instant::now() < until && !share_group::is_finished(&sim.history(), sim.now()) {
         sleep(secs(1)).await;
         // A member that leaves after each poll is slow, but it gets further records.

@@ -232,10 +232,8 @@ impl Sim {
     }
 
     fn note_log_config(&self, topic: &str, history: &mut History) {
-        let (config, known) = (
-            self.log_config(topic),
-            history.cluster.log_configs.entry(topic.to_owned()).or_default(),
-        );
+        let config = self.log_config(topic);
+        let known = history.cluster.log_configs.entry(topic.to_owned()).or_default();
         if !known.contains(&config) && self.registry.cluster_state().topics.contains_key(topic) {
             known.push(config);
         }

@@ -22,7 +22,9 @@ const MEASURES: [(&str, u128); 4] = [
 fn measure(history: &History) -> [u128; MEASURES.len()] {
     let failed =
         history.sent.values().filter(|sent| matches!(sent.outcome, Some((_, Outcome::Failed(_)))));
-    let (mut written, mut duplicates, mut delivery) = (BTreeSet::new(), 0, 0);
+    let mut written = BTreeSet::new();
+    let mut duplicates = 0;
+    let mut delivery = 0;
     for place in places(history) {
         if !written.insert(place.record) {
             duplicates += 1;
@@ -32,7 +34,8 @@ fn measure(history: &History) -> [u128; MEASURES.len()] {
             delivery = at.saturating_sub(sent.at).as_millis().max(delivery);
         }
     }
-    let (mut polled, mut reading) = (BTreeSet::new(), 0);
+    let mut polled = BTreeSet::new();
+    let mut reading = 0;
     for read in &history.read {
         if polled.insert((read.topic, read.partition, read.offset))
             && let Some(at) = history.committed_at(
@@ -86,7 +89,8 @@ impl fmt::Display for Statistics {
                 "{name} in a seed: median {median}, 90th percentile {high}, maximum {highest}"
             )?;
             if wins.len() + losses.len() > 0 {
-                let (wins, examples) = (wins.len(), &losses[..losses.len().min(5)]);
+                let wins = wins.len();
+                let examples = &losses[..losses.len().min(5)];
                 write!(
                     f,
                     "; the inventions win {wins} and lose {}, such as {examples:?}",

@@ -78,7 +78,8 @@ pub(crate) struct Program {
 impl Program {
     fn new(sim: &Arc<Sim>, machine: u32, plan: &ProgramPlan, rng: SimRng) -> Arc<Self> {
         let instances = &mut sim.history().instances;
-        let (instance, name) = (instances.len(), format!("{}.{}", plan.name, instances.len()));
+        let instance = instances.len();
+        let name = format!("{}.{}", plan.name, instances.len());
         let timeout_ms = plan.producer.number("transaction.timeout.ms");
         let config = producers::parse(&plan.producer);
         instances.push(Instance {
@@ -292,7 +293,8 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
         }
         let program = Program::new(&sim, machine, &plan, rng.fork());
         program.note("starts");
-        let (started, result) = (Arc::clone(&program), main(Arc::clone(&program)));
+        let started = Arc::clone(&program);
+        let result = main(Arc::clone(&program));
         let process = Process::start(&sim, machine, async move {
             result.await.unwrap_or_else(|error| started.log(&error));
         });
@@ -351,7 +353,8 @@ async fn disturb(
         if faults.is_empty() {
             continue;
         }
-        let (fault, lasts) = (rng.pick(&faults), rng.time(ms(1), secs(7)).min(left));
+        let fault = rng.pick(&faults);
+        let lasts = rng.time(ms(1), secs(7)).min(left);
         program.note(format_args!("fault: {fault:?} for {lasts:?}"));
         match fault {
             ProcessFault::Stop => program.is_stopping.store(true, Ordering::Relaxed),

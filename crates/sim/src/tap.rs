@@ -160,8 +160,8 @@ pub(crate) fn respond(seen: Seen, frame: &Bytes) -> Option<String> {
             let response = FetchResponse::decode(&mut decoder, seen.version).ok()?;
             add(-1, response.error_code, format!(", session {}", response.session_id));
             for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
-                let (bytes, replica) =
-                    (data.records.as_ref().map_or(0, Bytes::len), data.preferred_read_replica);
+                let bytes = data.records.as_ref().map_or(0, Bytes::len);
+                let replica = data.preferred_read_replica;
                 let more = format!(
                     ", {bytes} bytes, high watermark {}, read from {replica}",
                     data.high_watermark

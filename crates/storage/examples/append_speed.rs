@@ -40,11 +40,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("append: {micros:.1} µs per batch of {} bytes, {fsync:?}", batch.len());
 
     let reader = log.reader();
-    let (mut offset, mut reads, mut bytes) = (0, 0, 0);
+    let mut offset = 0;
+    let mut reads = 0;
+    let mut bytes = 0;
     let started = Instant::now();
     while offset < reader.log_end_offset() {
         let data = reader.read(offset, 1 << 20, i64::MAX, true)?;
-        (offset, reads, bytes) = (data.next_offset, reads + 1, bytes + data.records.len());
+        offset = data.next_offset;
+        reads = reads + 1;
+        bytes = bytes + data.records.len();
     }
     let micros = started.elapsed().as_secs_f64() * 1e6 / f64::from(reads);
     println!("read: {micros:.1} µs per read of {} bytes", bytes / reads as usize);

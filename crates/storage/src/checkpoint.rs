@@ -139,8 +139,8 @@ impl CleanShutdown {
         let log = |line: &str| {
             let mut words = line.split(' ');
             let name = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
-            let (size, aborted_transactions) =
-                (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let size = words.next()?.parse().ok()?;
+            let aborted_transactions = words.next()?.parse().ok()?;
             Some((name, ClosedLog { size, aborted_transactions }))
         };
         Self {

@@ -207,7 +207,8 @@ impl<E: IndexEntry> Index<E> {
 
     /// The last entry whose key is at most `key`.
     pub(crate) fn lookup(&self, key: i64) -> Result<Option<E>> {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
         let mut found = None;
         while low < high {
             let middle = low + (high - low) / 2;

@@ -191,8 +191,8 @@ mod tests {
 
     #[test]
     fn transient_errors_do_not_fail_the_directory() {
-        let (disk, channel) =
-            (FaultyFileSystem::new(MemoryFileSystem::shared()), LogDirFailureChannel::default());
+        let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
+        let channel = LogDirFailureChannel::default();
         let fs = channel.watch(Arc::new(disk.clone()));
         disk.limit_open_files(Some(0));
         let error = fs.open(Path::new("a"), OpenMode::Create).unwrap_err();
@@ -203,14 +203,16 @@ mod tests {
 
     #[test]
     fn first_disk_failure_is_reported_once() {
-        let (faults, channel) = (DiskFaults::default(), LogDirFailureChannel::default());
+        let faults = DiskFaults::default();
+        let channel = LogDirFailureChannel::default();
         let fs = channel.watch(faults.wrap(MemoryFileSystem::shared()));
         let reported = Arc::new(AtomicU32::new(0));
         let count = reported.clone();
         channel.on_failure(move || {
             count.fetch_add(1, Ordering::Relaxed);
         });
-        let (path, missing) = (Path::new("a"), Path::new("b"));
+        let path = Path::new("a");
+        let missing = Path::new("b");
         fs.open(missing, OpenMode::Read).unwrap_err();
         fs.remove_file(missing).unwrap_err();
         let file = fs.open(path, OpenMode::Create).unwrap();

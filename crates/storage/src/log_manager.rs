@@ -124,8 +124,10 @@ pub struct LogManager {
 
 impl LogHandle {
     fn new(log: Log, dir_lock: Arc<dyn FileLock>) -> Arc<Self> {
-        let (topic_partition, reader) = (log.topic_partition().clone(), log.reader());
-        let (files, log) = (Mutex::new(()), Mutex::new(log));
+        let topic_partition = log.topic_partition().clone();
+        let reader = log.reader();
+        let files = Mutex::new(());
+        let log = Mutex::new(log);
         Arc::new(Self { topic_partition, files, log, reader, _dir_lock: dir_lock })
     }
 
@@ -315,7 +317,8 @@ impl LogManager {
             return Err(std::io::Error::other("the log directory was deleted: restart the broker"))
                 .at(&self.dir);
         }
-        let (fs, path) = (&*self.raw_fs, self.dir.join(PROBE_FILE));
+        let fs = &*self.raw_fs;
+        let path = self.dir.join(PROBE_FILE);
         let file = fs.open(&path, OpenMode::CreateEmpty).at(&path)?;
         let written = file.write_all_at(&mut [IoSlice::new(&[0; PROBE_BYTES])], 0);
         let written = written.and_then(|()| file.sync_all());

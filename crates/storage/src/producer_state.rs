@@ -244,8 +244,8 @@ impl ProducerStateManager {
         entry.last_marker_offset = Some(header.base_offset);
         entry.coordinator_epoch =
             marker.map_or(entry.coordinator_epoch, |marker| marker.coordinator_epoch);
-        let (first_offset, last_offset) =
-            (entry.current_txn_first_offset.take()?, header.base_offset);
+        let first_offset = entry.current_txn_first_offset.take()?;
+        let last_offset = header.base_offset;
         self.open_transactions.remove(&first_offset);
         let aborted = marker.is_some_and(|marker| !marker.commit).then(|| AbortedTxn {
             producer_id: header.producer_id,

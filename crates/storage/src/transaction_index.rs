@@ -120,7 +120,8 @@ impl TransactionIndex {
         let kept = self.entries().partition_point(|entry| entry.last_offset < offset);
         let mut bytes = Vec::with_capacity(new.len() * ENTRY_BYTES);
         new.iter().for_each(|entry| entry.write(&mut bytes));
-        let (files, position) = (self.open(fs)?, (kept * ENTRY_BYTES) as u64);
+        let files = self.open(fs)?;
+        let position = (kept * ENTRY_BYTES) as u64;
         if !bytes.is_empty() {
             files.index.write_all_at(&mut [IoSlice::new(&bytes)], position).at(&self.path)?;
         }

@@ -29,7 +29,8 @@ const RECONNECT_TIME: Duration = Duration::from_millis(1500);
 pub(crate) async fn poll_metadata(app: Arc<App>) {
     let watch = app.admin.metadata();
     loop {
-        let (old, asked_at) = (app.cluster.latest(), now_ms());
+        let old = app.cluster.latest();
+        let asked_at = now_ms();
         let snapshot = match fetch(&watch).await {
             Ok(metadata) => complete(&app, old.next(metadata, now_ms())).await,
             Err(attempts) => {
@@ -54,7 +55,8 @@ pub(crate) async fn poll_metadata(app: Arc<App>) {
 
 /// Returns new metadata, or the failure of each address. Each text names its address.
 async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, String>> {
-    let (version, started_at) = (watch.view().version, Instant::now());
+    let version = watch.view().version;
+    let started_at = Instant::now();
     watch.refresh();
     loop {
         tokio::select! {

@@ -52,7 +52,8 @@ pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) ->
             if error.kind() == ErrorKind::Denied { Ok(Vec::new()) } else { Err(error) }
         })
     });
-    let (all, cluster) = (all.await?, app.cluster.current().await);
+    let all = all.await?;
+    let cluster = app.cluster.current().await;
     let of_records = all.into_iter().filter(|subject| {
         // TopicRecordNameStrategy. The name of a record has no `-`, so `orders-eu-a.B` is not of
         // the topic `orders`.
@@ -60,10 +61,9 @@ pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) ->
         name.is_some_and(|name| !name.contains('-') && !["key", "value"].contains(&name))
             && cluster.topic(subject).is_none()
     });
-    let (mut subjects, mut rows) = (
-        ["value", "key"].map(|part| format!("{topic}-{part}")).into_iter().chain(of_records),
-        Vec::new(),
-    );
+    let mut subjects =
+        ["value", "key"].map(|part| format!("{topic}-{part}")).into_iter().chain(of_records);
+    let mut rows = Vec::new();
     for subject in subjects.by_ref().take(MAX_SUBJECTS) {
         match ask(registry.version(&subject, Version::Latest)).await {
             Ok(latest) => rows.push(json!({ "subject": subject, "version": latest.version, "id": latest.id, "format": latest.schema.format })),

@@ -20,14 +20,16 @@ pub(crate) async fn run(config: &Config, shutdown: impl Future) -> milena::Resul
     let mut consumer =
         config.apply_settings(builder.auto_offset_reset(OffsetReset::None)).build()?;
     consumer.subscribe(["payments"])?;
-    let (mut partitions, mut shutdown) = (consumer.into_partitions(), pin!(shutdown));
+    let mut partitions = consumer.into_partitions();
+    let mut shutdown = pin!(shutdown);
     loop {
         let next = tokio::select! {
             next = partitions.next() => next?,
             _ = &mut shutdown => None,
         };
         let Some(mut reader) = next else { return partitions.close(Duration::from_secs(10)).await };
-        let (control, url) = (partitions.control(), config.database_url.clone());
+        let control = partitions.control();
+        let url = config.database_url.clone();
         tokio::spawn(async move {
             tokio::select! {
                 () = reader.revoked() => {}
@@ -109,7 +111,9 @@ async fn insert_or_reject(
         savepoint.rollback().await?;
         if let [bad] = part {
             let sql = "insert into dead_letters values ($1, $2, $3, $4, $5, $6)";
-            let (topic, key, value) = (&*bad.topic, bad.key.as_deref(), bad.value.as_deref());
+            let topic = &*bad.topic;
+            let key = bad.key.as_deref();
+            let value = bad.value.as_deref();
             transaction
                 .execute(sql, &[&topic, &bad.partition, &bad.offset, &key, &value, &error])
                 .await?;

@@ -119,7 +119,8 @@ impl Fixture {
     }
 
     async fn wait_until(&self, condition: &str) -> Result<()> {
-        let (client, mut ticks) = (self.connect().await?, interval(Duration::from_millis(20)));
+        let client = self.connect().await?;
+        let mut ticks = interval(Duration::from_millis(20));
         let wait = async {
             while !client.query_one(condition, &[]).await?.get::<_, bool>(0) {
                 ticks.tick().await;
@@ -312,7 +313,8 @@ async fn batches_10_readers_continue_at_the_offsets_in_postgres_after_an_outage(
 async fn batches_10_two_owners_of_a_partition_store_each_record_once() -> Result<()> {
     let tables = include_str!("exactly_once.sql");
     let Some(mut fixture) = Fixture::start_or_skip(tables).await? else { return Ok(()) };
-    let (former, new) = (fixture.config("former"), fixture.config("new"));
+    let former = fixture.config("former");
+    let new = fixture.config("new");
     let steps = async {
         let blocker = fixture.connect().await?;
         fixture.produce().await?;

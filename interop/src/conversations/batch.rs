@@ -90,7 +90,8 @@ pub(super) fn describe(records: Bytes) -> Result<String> {
         batch.check_crc()?;
         let header @ BatchHeader { base_offset, attributes, producer_epoch, base_sequence, .. } =
             batch.header();
-        let (last, attributes) = (header.last_offset(), attributes.0);
+        let last = header.last_offset();
+        let attributes = attributes.0;
         described
             .push(format!("{base_offset}-{last} {attributes:#x} {producer_epoch}/{base_sequence}"));
     }

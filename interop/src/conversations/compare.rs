@@ -76,7 +76,8 @@ impl KnownDifferences {
     /// Returns the differences up to the first one in error codes. After that one, the two clusters
     /// are in different states.
     pub fn compare(&self, kafka: &Transcript, milena: &Transcript) -> Vec<Difference> {
-        let (steps, mut differences) = (&kafka.conversation.steps, Vec::new());
+        let steps = &kafka.conversation.steps;
+        let mut differences = Vec::new();
         // A waiting JoinGroup or SyncGroup gets its response through a later request, which is then
         // the cause of a difference. So responses are compared in the order in which the first
         // cluster has given them, and a request comes before those that it has released.
@@ -84,9 +85,12 @@ impl KnownDifferences {
         let mut order = Vec::from_iter(0..steps.len());
         order.sort_by_key(|&step| (answered_at(step), Reverse(step)));
         for step in order {
-            let (expected, response) = (&kafka.responses[step], &milena.responses[step]);
-            let (api, mut kinds) = (steps[step].api.name(), BTreeSet::new());
-            let (theirs, ours) = (error_codes(expected, ""), error_codes(response, ""));
+            let expected = &kafka.responses[step];
+            let response = &milena.responses[step];
+            let api = steps[step].api.name();
+            let mut kinds = BTreeSet::new();
+            let theirs = error_codes(expected, "");
+            let ours = error_codes(response, "");
             let is_in_error_codes = theirs != ours;
             if is_in_error_codes {
                 kinds.insert(format!(

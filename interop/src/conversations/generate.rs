@@ -96,7 +96,8 @@ impl Stories {
             .families
             .choose(random)
             .context("no family has this name and number of brokers")?;
-        let (mut steps, mut setup) = (Vec::new(), 0);
+        let mut steps = Vec::new();
+        let mut setup = 0;
         for word in family.stories.choose(random).context("a family has no story")?.split(' ') {
             match word {
                 "|" => setup = steps.len(),
@@ -146,7 +147,8 @@ impl Stories {
 
     /// Gives one random field of the request a boundary value or an invalid one.
     fn change_value(&self, step: &mut Step, random: &mut StdRng) {
-        let (layout, mut places) = (Layout::new(step.api, step.version), Vec::new());
+        let layout = Layout::new(step.api, step.version);
+        let mut places = Vec::new();
         find_fields(layout, &format!("{}Request", step.api.name()), &step.request, "", &mut places);
         let Some((path, field)) = places.choose(random) else { return };
         let Some(parent) = step.request.pointer_mut(path) else { return };

@@ -193,7 +193,8 @@ impl Layout {
         }
         let tagged = if self.is_flexible { input.unsigned_varint(FIELD)? } else { 0 };
         for _ in 0..tagged {
-            let (tag, size) = (input.unsigned_varint(FIELD)?, input.unsigned_varint(FIELD)?);
+            let tag = input.unsigned_varint(FIELD)?;
+            let size = input.unsigned_varint(FIELD)?;
             let field =
                 self.fields(kind).find(|field| field.tag == Some(tag)).context("unknown tag")?;
             let mut content = Decoder::new(input.raw(size as usize, FIELD)?);

@@ -56,7 +56,8 @@ fn is_foreign(item: &Value, prefix: &str) -> bool {
 
 /// Replaces a value that the cluster chooses. Whether there is a value at all remains visible.
 fn mask(name: &str, value: &mut Value) {
-    let (text, number) = (value.as_str().unwrap_or_default(), value.as_i64().unwrap_or(-1));
+    let text = value.as_str().unwrap_or_default();
+    let number = value.as_i64().unwrap_or(-1);
     let is_chosen = match name {
         "producer_id" | "node_id" | "controller_id" | "port" => number >= 0,
         "session_id" => number > 0,

@@ -48,7 +48,8 @@ impl ProxiedConnection {
         broker: SocketAddr,
         is_first_broker: bool,
     ) -> io::Result<Arc<Self>> {
-        let (route, broker) = (Route::new(is_first_broker), TcpStream::connect(broker)?);
+        let route = Route::new(is_first_broker);
+        let broker = TcpStream::connect(broker)?;
         client.set_nodelay(true)?;
         broker.set_nodelay(true)?;
         let connection = Arc::new(Self { proxy: Arc::clone(proxy), client, broker, route });
@@ -87,7 +88,8 @@ impl ProxiedConnection {
     /// Returns `Ok` at a request that is too large, and an error when a side has closed the
     /// connection.
     fn pass_requests(&self, sent_requests: &Sender<Exchange>) -> io::Result<()> {
-        let (network, mut buffer) = (&self.proxy.network, vec![0; CHUNK_BYTES]);
+        let network = &self.proxy.network;
+        let mut buffer = vec![0; CHUNK_BYTES];
         loop {
             // The size, the API key with its version, and the correlation id.
             let head @ [size, api, correlation_id] = read_words(&self.client)?;
@@ -95,11 +97,12 @@ impl ProxiedConnection {
             if network.link().max_request_bytes.is_some_and(|limit| size > limit) {
                 return Ok(());
             }
-            let (api_key, correlation_id) =
-                (i16::from_be_bytes([api[0], api[1]]), i32::from_be_bytes(correlation_id));
+            let api_key = i16::from_be_bytes([api[0], api[1]]);
+            let correlation_id = i32::from_be_bytes(correlation_id);
             _ = sent_requests
                 .send(lock(&self.proxy.traffic).record_request(api_key, correlation_id));
-            let (mut frame, mut rest) = (head.as_flattened().chain(&self.client), 4 + size);
+            let mut frame = head.as_flattened().chain(&self.client);
+            let mut rest = 4 + size;
             while rest > 0 {
                 let chunk = &mut buffer[..rest.min(network.chunk_bytes(Direction::ToBroker))];
                 frame.read_exact(chunk)?;
@@ -131,7 +134,8 @@ impl ProxiedConnection {
             // other, and it names brokers only after its records (KIP-951).
             let last_length =
                 if exchange.is_for(ApiKey::Fetch) { size.min(CHUNK_BYTES) } else { size };
-            let (mut frame, mut rest) = (head.as_flattened().chain(&self.broker), size);
+            let mut frame = head.as_flattened().chain(&self.broker);
+            let mut rest = size;
             while rest > 0 {
                 let is_last = rest == last_length;
                 let length = if is_last { rest } else { CHUNK_BYTES.min(rest - last_length) };

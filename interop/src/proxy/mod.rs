@@ -90,8 +90,9 @@ impl Proxy {
     /// If an address or the host is invalid, or the proxy cannot listen.
     pub fn start(bootstrap: &str, link: Link, options: ListenOptions<'_>) -> Result<Self> {
         let ListenOptions { host, .. } = options;
-        let (mut listeners, mut addresses, mut address_map) =
-            (Vec::new(), Vec::new(), AddressMap::default());
+        let mut listeners = Vec::new();
+        let mut addresses = Vec::new();
+        let mut address_map = AddressMap::default();
         for broker in bootstrap.split(',') {
             let broker: SocketAddr =
                 broker.parse().with_context(|| format!("`{broker}` is not IP:PORT"))?;
@@ -114,7 +115,8 @@ impl Proxy {
             is_proxy_dropped: AtomicBool::new(false),
         });
         for (index, (listener, broker)) in listeners.into_iter().enumerate() {
-            let (shared, connections) = (Arc::clone(&shared), Arc::clone(&connections));
+            let shared = Arc::clone(&shared);
+            let connections = Arc::clone(&connections);
             thread::spawn(move || accept(&listener, broker, index == 0, &shared, &connections));
         }
         Ok(Self { host: host.to_owned(), addresses, shared, connections })

@@ -93,7 +93,8 @@ impl Network {
 
     pub(super) fn set_link(&self, link: Link) {
         let mut state = lock(&self.state);
-        (state.link, state.changed_at) = (link, Instant::now());
+        state.link = link;
+        state.changed_at = Instant::now();
         self.changed.notify_all();
     }
 
@@ -197,7 +198,8 @@ mod tests {
 
     #[test]
     fn bandwidth_applies_after_the_fast_bytes_and_idle_time_is_lost() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let mut state =
             LinkState::new(Link { uplink: Some(500), fast_bytes: 500, ..Link::default() }, start);
         assert_eq!(state.reserve(ToBroker, 500, start), start);

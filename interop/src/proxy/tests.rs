@@ -32,7 +32,8 @@ impl Setup {
     /// Returns the client's and the first broker's end of a connection that the proxy has in its
     /// list.
     fn connect(&self) -> (TcpStream, TcpStream) {
-        let (client, (broker, _)) = (self.connect_client(), self.brokers[0].accept().unwrap());
+        let client = self.connect_client();
+        let (broker, _) = self.brokers[0].accept().unwrap();
         broker.set_read_timeout(Some(TIMEOUT)).unwrap();
         wait_until(|| self.proxy.has_connections());
         (client, broker)
@@ -109,7 +110,8 @@ fn responses_of_any_size_name_the_proxy_instead_of_each_broker() {
 #[test]
 fn responses_are_delayed_and_only_waiting_for_one_is_a_round_trip() {
     let link = Link { round_trip: Duration::from_millis(30), ..Link::default() };
-    let (setup, started_at) = (Setup::new(link), Instant::now());
+    let setup = Setup::new(link);
+    let started_at = Instant::now();
     let (client, broker) = setup.connect();
     pass(&client, &broker, &request(ApiKey::Metadata, 1, b""));
     pass(&broker, &client, &response(1, b""));

@@ -9,7 +9,8 @@ fn assert_recorded_answers(brokers: usize) -> Result<()> {
     let mut recorded = Transcript::parse_all(&read_data("recorded.txt")?)?;
     recorded.retain(|transcript| transcript.conversation.brokers == brokers);
     assert!(!recorded.is_empty());
-    let (cluster, known) = (Target::milena(brokers)?, KnownDifferences::read()?);
+    let cluster = Target::milena(brokers)?;
+    let known = KnownDifferences::read()?;
     let differences =
         in_parallel(&cluster, &recorded, |transcript| replay(&cluster, transcript, &known))?;
     let reports = Vec::from_iter(recorded.iter().zip(&differences).filter_map(

@@ -32,7 +32,8 @@ fn console_programs_and_dump_log_segments_work() -> Result<()> {
 fn dropped_cluster_leaves_no_process_and_no_data() -> Result<()> {
     let Some(shared) = RealKafka::shared_or_skip(1) else { return Ok(()) };
     let kafka = RealKafka::builder().start()?;
-    let (data, port) = (kafka.log_dir(1), kafka.port(1));
+    let data = kafka.log_dir(1);
+    let port = kafka.port(1);
     assert!(data.is_dir());
     drop(kafka);
     assert!(!data.exists());

@@ -54,7 +54,8 @@ fn append(builder: &mut BatchBuilder, wanted: &mut String, codec: &str, number: 
     let headers = &all[..(number % 3) as usize];
     builder.append(timestamp, key, value, headers);
 
-    let (offset, sequence) = (100 + number, 10 + number);
+    let offset = 100 + number;
+    let sequence = 10 + number;
     let headers = ["-", "61=31", "61=31,61=-"][headers.len()];
     _ = writeln!(
         wanted,

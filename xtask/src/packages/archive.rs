@@ -26,7 +26,8 @@ pub(super) fn read_folder(folder: &Path) -> Result<Files> {
         fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?
     {
         let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         if path.is_file() {
             files.insert(name, read(&path)?);
         } else if name != "__pycache__" {

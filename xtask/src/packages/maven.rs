@@ -72,7 +72,8 @@ fn write_command(builder: &Builder) -> Result<()> {
 
 /// Compiles both libraries in one run of Maven, and divides the files between them.
 fn write_libraries(builder: &Builder) -> Result<()> {
-    let (project, work) = (builder.sources.join("jvm"), tempfile::tempdir()?);
+    let project = builder.sources.join("jvm");
+    let work = tempfile::tempdir()?;
     let work_option = format!("-Dwork={}", work.path().display());
     let maven = |goal| run_tool("mvn", &["--quiet", "--batch-mode", &work_option, goal], &project);
     maven("compile")?;

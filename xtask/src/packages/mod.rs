@@ -103,7 +103,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     args.kinds.iter().try_for_each(|kind| kind.check_tools())?;
     let builder = Builder::new(args)?;
     let kinds = if args.kinds.is_empty() { Kind::value_variants() } else { &args.kinds };
-    let (mut instructions, mut has_failed) = (String::new(), false);
+    let mut instructions = String::new();
+    let mut has_failed = false;
     for &kind in kinds {
         // An outdated JDK must not keep a Python user from the wheel, so the other packages are
         // still built.

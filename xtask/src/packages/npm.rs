@@ -32,7 +32,8 @@ fn command_package(builder: &Builder) -> Result<PathBuf> {
 }
 
 fn main_package(builder: &Builder) -> Result<PathBuf> {
-    let (source, work) = (builder.sources.join("node"), tempfile::tempdir()?);
+    let source = builder.sources.join("node");
+    let work = tempfile::tempdir()?;
     let install = [
         "ci",
         "--include=dev",

@@ -71,7 +71,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 fn copy_with_defects(scratch: &Path) -> Result<()> {
-    let (root, mut planted) = (source::root(), 0);
+    let root = source::root();
+    let mut planted = 0;
     for file in source::tracked_files(&root)? {
         let mut bytes = std::fs::read(root.join(&file))?;
         for defect in DEFECTS.iter().filter(|defect| Path::new("crates").join(defect.file) == file)

@@ -24,7 +24,8 @@ pub(super) fn render(
     results: &[(&Step, Vec<Attempt>)],
     changes_since: impl Fn(&str) -> Result<String>,
 ) -> Result<String> {
-    let (mut page, mut details) = (INTRODUCTION.to_owned(), String::new());
+    let mut page = INTRODUCTION.to_owned();
+    let mut details = String::new();
     let mut steps_by_commit = BTreeMap::<&str, Vec<&str>>::new();
     for (step, own) in results {
         write!(page, "| {} | {} | ", step.name, step.description)?;

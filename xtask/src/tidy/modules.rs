@@ -140,7 +140,8 @@ impl Modules {
                             _ if is_test => drop(self.tests.insert(inner)),
                             _ => {}
                         }
-                        (read, is_test) = (3, false);
+                        read = 3;
+                        is_test = false;
                     }
                 }
                 TokenTree::Ident(ident)
@@ -297,7 +298,8 @@ impl Modules {
 
 /// The shortest cycle of imports that starts with `first`.
 fn cycle_from(first: &Import, imports: &BTreeMap<Import, String>) -> Option<Vec<Import>> {
-    let (mut seen, mut paths) = (BTreeSet::new(), VecDeque::from([vec![first]]));
+    let mut seen = BTreeSet::new();
+    let mut paths = VecDeque::from([vec![first]]);
     while let Some(path) = paths.pop_front() {
         let (_, end) = path.last()?;
         if *end == first.0 {

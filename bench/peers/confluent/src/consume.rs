@@ -48,9 +48,11 @@ pub fn run(args: &Args, runtime: &Runtime) {
         settings.set("max.partition.fetch.bytes", bytes);
         settings.set("receive.buffer.bytes", -1);
     }
-    let (start, cpu_before) = (Instant::now(), cpu_s());
+    let start = Instant::now();
+    let cpu_before = cpu_s();
     let [records, bytes] = runtime.block_on(read(args, &settings));
-    let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), cpu_s() - cpu_before);
+    let wall_s = start.elapsed().as_secs_f64();
+    let cpu_s = cpu_s() - cpu_before;
     println!(
         r#"{{"consumed":{records},"bytes":{bytes},"rec_per_s":{},"cpu_us_per_rec":{}}}"#,
         records as f64 / wall_s,
@@ -69,7 +71,8 @@ async fn read(args: &Args, settings: &Settings) -> [u64; 2] {
         let partitions = (0..args.partitions).map(|id| TopicPartition::new(&*args.topic, id));
         consumer.assign(partitions.collect()).await.unwrap();
     }
-    let (mut records, mut bytes) = (0, 0);
+    let mut records = 0;
+    let mut bytes = 0;
     while records < args.records {
         for record in &consumer.poll(Duration::from_millis(100)).await.unwrap() {
             records += 1;

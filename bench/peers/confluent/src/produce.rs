@@ -122,7 +122,8 @@ pub fn run(args: &Args, runtime: &Runtime) {
         .as_ref()
         .map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     let producer = build(&settings_of(args));
-    let (start, cpu_before) = (Instant::now(), cpu_s());
+    let start = Instant::now();
+    let cpu_before = cpu_s();
     let latencies = [(); 2].map(|()| Histogram::new(3).unwrap());
     let outcomes: &Mutex<_> = Box::leak(Box::new(Mutex::new(Outcomes {
         acknowledged: 0,
@@ -130,7 +131,8 @@ pub fn run(args: &Args, runtime: &Runtime) {
         now: start,
         latencies,
     })));
-    let (warm_at, is_paced) = (start + Duration::from_secs(args.warm_up), args.rate > 0);
+    let warm_at = start + Duration::from_secs(args.warm_up);
+    let is_paced = args.rate > 0;
     runtime.block_on(async {
         for (number, value) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
             // Tokio's timer would often sleep a millisecond too long. This thread runs no other
@@ -139,8 +141,8 @@ pub fn run(args: &Args, runtime: &Runtime) {
                 std::thread::sleep(Duration::from_millis(due).saturating_sub(start.elapsed()));
             }
             let partition = number.checked_rem(args.partitions).map(|id| id as i32);
-            let (sent_at, is_sick) =
-                (Instant::now(), partition.is_some_and(|id| args.sick.contains(&id)));
+            let sent_at = Instant::now();
+            let is_sick = partition.is_some_and(|id| args.sick.contains(&id));
             let done = callback(move |error| {
                 let outcomes = &mut *outcomes.lock().unwrap();
                 if let Some(error) = error {
@@ -163,7 +165,8 @@ pub fn run(args: &Args, runtime: &Runtime) {
         }
     });
     runtime.block_on(producer.flush()).unwrap();
-    let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), cpu_s() - cpu_before);
+    let wall_s = start.elapsed().as_secs_f64();
+    let cpu_s = cpu_s() - cpu_before;
     let Outcomes { acknowledged, errors, latencies: [healthy, sick], .. } =
         &*outcomes.lock().unwrap();
     let [p50, p99, p999, max] =
@@ -178,8 +181,9 @@ pub fn run(args: &Args, runtime: &Runtime) {
 }
 
 pub async fn two_loops(bootstrap: &str, topic: &str, seconds: u64, rate: u64, size: usize) {
-    let (producer, value, start) =
-        (build(&Settings::new(bootstrap, None)), vec![b'x'; size], Instant::now());
+    let producer = build(&Settings::new(bootstrap, None));
+    let value = vec![b'x'; size];
+    let start = Instant::now();
     let send = async |partitions: &[i32], rate| {
         let acknowledged: &[AtomicU64] =
             (0..seconds).map(|_| AtomicU64::new(0)).collect::<Vec<_>>().leak();
@@ -211,7 +215,8 @@ pub async fn transact(bootstrap: &str, topic: &str, seconds: u64) {
     settings.set("batch.size", 32_768);
     let producer = build(&settings);
     producer.init_transactions().await.unwrap();
-    let (start, mut lines) = (Instant::now(), String::new());
+    let start = Instant::now();
+    let mut lines = String::new();
     while start.elapsed().as_secs() < seconds {
         producer.begin_transaction().unwrap();
         for number in 0..1_000 {

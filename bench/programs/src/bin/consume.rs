@@ -39,9 +39,11 @@ struct Args {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    let (start, before) = (Instant::now(), Usage::now());
+    let start = Instant::now();
+    let before = Usage::now();
     let [records, bytes] = run(&args).await?.map(|count| count as f64);
-    let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s);
+    let wall_s = start.elapsed().as_secs_f64();
+    let cpu_s = Usage::now().cpu_s - before.cpu_s;
     let figures = serde_json::json!({
         "consumed": records,
         "bytes": bytes,
@@ -78,7 +80,8 @@ async fn count(
     args: &Args,
     mut poll: impl AsyncFnMut() -> milena::Result<Option<ConsumerRecords>>,
 ) -> Result<[u64; 2]> {
-    let (mut records, mut bytes) = (0u64, 0u64);
+    let mut records = 0u64;
+    let mut bytes = 0u64;
     while records < args.records {
         let polled = poll().await.context("fetching")?.context("the consumer was closed")?;
         if args.borrowed {
@@ -98,7 +101,9 @@ async fn count(
 }
 
 async fn count_in_batches(args: &Args, consumer: GroupConsumer) -> Result<[u64; 2]> {
-    let (mut records, mut bytes, done) = (0u64, 0u64, Notify::new());
+    let mut records = 0u64;
+    let mut bytes = 0u64;
+    let done = Notify::new();
     let run = consumer.process_batches().run_until(done.notified(), |batch| {
         for record in &batch {
             records += 1;

@@ -75,9 +75,11 @@ async fn main() -> Result<()> {
     }
     let producer = builder.build().context("building the producer")?;
     let values = args.values.as_ref().map(std::fs::read).transpose()?.unwrap_or_default();
-    let (start, before) = (Instant::now(), Usage::now());
+    let start = Instant::now();
+    let before = Usage::now();
     let latencies = send(args, &producer, &values, start).await?;
-    let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s);
+    let wall_s = start.elapsed().as_secs_f64();
+    let cpu_s = Usage::now().cpu_s - before.cpu_s;
     latencies.report(wall_s, cpu_s);
     Ok(producer.close(Duration::from_secs(10)).await?)
 }
@@ -88,8 +90,8 @@ async fn send(
     values: &[u8],
     start: Instant,
 ) -> Result<Latencies> {
-    let (mut payload, mut values) =
-        (vec![b'x'; args.size], values.chunks_exact(args.size.max(1)).cycle());
+    let mut payload = vec![b'x'; args.size];
+    let mut values = values.chunks_exact(args.size.max(1)).cycle();
     let mut observer = Observer::new(start, Latencies::new(args)?);
     let pacer = Pacer::new(start, args.rate)?;
     let start_millis =

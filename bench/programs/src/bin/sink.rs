@@ -38,11 +38,13 @@ struct Args {
 async fn main() -> Result<()> {
     let args = Args::parse();
     let table = Table::create(&args.database).await?;
-    let (start, before) = (Instant::now(), Usage::now());
+    let start = Instant::now();
+    let before = Usage::now();
     let builder = Consumer::builder(&args.bootstrap).group(&args.group);
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe([&args.topic])?;
-    let (stored, done) = (Cell::new(0), Notify::new());
+    let stored = Cell::new(0);
+    let done = Notify::new();
     let sink = consumer.process_batches().max_records(args.max_records);
     sink.run_until(done.notified(), async |records| {
         let mut rows = Rows::default();

@@ -23,7 +23,8 @@ async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let mut producer =
         Producer::builder(args.bootstrap.as_str()).transactional(&args.topic).build().await?;
-    let (started, mut lines) = (Instant::now(), String::new());
+    let started = Instant::now();
+    let mut lines = String::new();
     while started.elapsed().as_secs() < args.seconds {
         let mut transaction = producer.begin().await?;
         for number in 0..1_000 {

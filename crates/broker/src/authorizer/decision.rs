@@ -31,7 +31,8 @@ impl<'a> AclQuery<'a> {
         operation: AclOperation,
         resource: Resource<'_>,
     ) -> Result<(), DenyingRule<'a>> {
-        let (mut has_acls, mut is_allowed) = (false, false);
+        let mut has_acls = false;
+        let mut is_allowed = false;
         for acls in self.acls.of_resource(resource.resource_type(), resource.name()) {
             has_acls = true;
             for acl in

@@ -74,7 +74,8 @@ impl Authorizer {
         if !self.config.enabled || session.is_broker || is_super_user() {
             return Rights::UNRESTRICTED;
         }
-        let (principal, address) = (session.principal.clone(), session.address.ip());
+        let principal = session.principal.clone();
+        let address = session.address.ip();
         Rights(Some(RestrictedClient { authorizer: Arc::clone(self), principal, address }))
     }
 }

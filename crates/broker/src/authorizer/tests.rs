@@ -17,7 +17,8 @@ use crate::principal::Principal;
 const ALICE: &str = "User:alice";
 
 fn authorizer(acls: &[AclBinding], allow_everyone_if_no_acl_found: bool) -> Arc<Authorizer> {
-    let (mut settings, configs) = (DynamicSettings::default(), SharedConfigs::default());
+    let mut settings = DynamicSettings::default();
+    let configs = SharedConfigs::default();
     acls.iter().for_each(|acl| settings.add_acl(acl));
     configs.publish(1, Arc::default(), &settings);
     let super_users = vec!["User:admin".to_owned()];
@@ -133,8 +134,8 @@ fn security_46_only_an_allow_implies_other_operations() {
         (AlterConfigs, DescribeConfigs),
     ];
     for &named in AclOperation::VALUES {
-        let (allowed, denied) =
-            (alice(&[allow(named, "t")]), alice(&[allow(All, "*"), deny(named, "t")]));
+        let allowed = alice(&[allow(named, "t")]);
+        let denied = alice(&[allow(All, "*"), deny(named, "t")]);
         for &asked in AclOperation::VALUES {
             let is_named = named == All || named == asked;
             assert_eq!(

@@ -195,7 +195,8 @@ impl EmbeddedClusterBuilder {
     /// [`start`](Self::start) reports an invalid one. `log.dirs` has no effect: use
     /// [`data_dir`](Self::data_dir).
     pub fn set(mut self, name: &str, value: &str) -> Self {
-        let (name, value) = (name.to_owned(), Secret::new(value.to_owned()));
+        let name = name.to_owned();
+        let value = Secret::new(value.to_owned());
         self.configure.push(Box::new(move |config| config.set(&name, value.expose())));
         self
     }
@@ -285,8 +286,8 @@ impl EmbeddedClusterBuilder {
             data_dir.path(),
             CLUSTER_REGISTRY_FILE,
         );
-        let (reserve, has_data) =
-            (store.reserve().clone(), count_brokers(&**fs, data_dir.path()) > 0);
+        let reserve = store.reserve().clone();
+        let has_data = count_brokers(&**fs, data_dir.path()) > 0;
         let host = self
             .advertised_host
             .as_deref()
@@ -385,7 +386,8 @@ impl EmbeddedClusterBuilder {
         dir: PathBuf,
         secured: Option<&SecuredSetup>,
     ) -> Result<BrokerConfig, BrokerError> {
-        let (bind, advertised_host) = (self.address(id)?, self.advertised_host.clone());
+        let bind = self.address(id)?;
+        let advertised_host = self.advertised_host.clone();
         let external = ListenerConfig { bind, advertised_host, ..ListenerConfig::loopback(0) };
         let mut internal =
             ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };

@@ -219,8 +219,8 @@ impl EmbeddedCluster {
             .into());
         }
         self.journal.excuse_members(|name| name.id == client_id);
-        let (what, scope) =
-            (format!("cut client {client_id}"), FaultScope::Client(client_id.to_owned()));
+        let what = format!("cut client {client_id}");
+        let scope = FaultScope::Client(client_id.to_owned());
         self.intercept_as(
             what,
             scope,
@@ -255,8 +255,8 @@ impl EmbeddedCluster {
         mut undo: Vec<Undo>,
         hits: Option<Arc<AtomicU64>>,
     ) -> FaultGuard {
-        let (number, journal) =
-            (self.journal.begin_fault(what.clone(), scope), Arc::downgrade(&self.journal));
+        let number = self.journal.begin_fault(what.clone(), scope);
+        let journal = Arc::downgrade(&self.journal);
         undo.push(Box::new(move || {
             if let Some(journal) = journal.upgrade() {
                 journal.end_faults(|active, _| active == number);
@@ -337,7 +337,8 @@ impl EmbeddedCluster {
         fault: MachineFault,
     ) -> Result<FaultGuard, ClusterError> {
         let machine = &self.member(id)?.faults.machine;
-        let (fault, machine) = (machine.begin(fault), Arc::downgrade(machine));
+        let fault = machine.begin(fault);
+        let machine = Arc::downgrade(machine);
         let undo: Undo = Box::new(move || {
             if let Some(machine) = machine.upgrade() {
                 machine.end(fault);
@@ -362,7 +363,8 @@ impl EmbeddedCluster {
         faults: impl IntoIterator<Item = NetFault>,
     ) -> FaultGuard {
         let undo = |fault| -> Undo {
-            let (id, network) = (self.network.begin(fault), Arc::downgrade(&self.network));
+            let id = self.network.begin(fault);
+            let network = Arc::downgrade(&self.network);
             Box::new(move || {
                 if let Some(network) = network.upgrade() {
                     network.end(id);

@@ -223,7 +223,8 @@ impl EmbeddedCluster {
         ask: impl Fn() -> BoxFuture<'a, Result<T, ErrorCode>>,
     ) -> Result<T, ClusterError> {
         let retries = async {
-            let (until, mut last) = (Instant::now() + WAIT_TIMEOUT, ErrorCode::REQUEST_TIMED_OUT);
+            let until = Instant::now() + WAIT_TIMEOUT;
+            let mut last = ErrorCode::REQUEST_TIMED_OUT;
             while Instant::now() < until {
                 match timeout_at(until, ask()).await {
                     Ok(Ok(response)) => return Ok(response),

@@ -647,7 +647,8 @@ impl EmbeddedCluster {
             .map_err(ClusterError::from);
         self.services.clear();
         loop {
-            let (running, controller) = (self.running(), self.controller());
+            let running = self.running();
+            let controller = self.controller();
             let next = running.iter().find(|id| Some(**id) != controller).or(running.first());
             let Some(id) = next else { return outcome };
             let stopped = self.stop_broker(*id, false).await;
@@ -771,7 +772,8 @@ fn is_unavailable(context: &BrokerContext) -> bool {
 /// Rejects the directory of a single broker or of a cluster with more brokers, because a part of
 /// the data would be unavailable.
 fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
-    let (fs, path) = (data_dir.file_system(), data_dir.path());
+    let fs = data_dir.file_system();
+    let path = data_dir.path();
     if fs.exists(&path.join(SINGLE_BROKER_REGISTRY_FILE)) {
         let reason = format!(
             "{} belongs to a single broker, and cannot become secured or a cluster: use another \

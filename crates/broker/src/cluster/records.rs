@@ -205,7 +205,8 @@ impl EmbeddedCluster {
     ) -> Result<Option<SeenAppend>, ClusterError> {
         let id = leader.leader().0;
         let Some(broker) = self.available_broker(id) else { return Ok(None) };
-        let (now_ms, now) = (broker.clock.now_ms(), broker.replica_manager.now());
+        let now_ms = broker.clock.now_ms();
+        let now = broker.replica_manager.now();
         let origin = AppendOrigin::Client;
         let append = LeaderAppend {
             records,
@@ -281,8 +282,8 @@ impl EmbeddedCluster {
     ) -> Result<(i64, bool), ClusterError> {
         let read = move |view: &PartitionView<'_>| {
             let offsets = offset.max(view.log.log_start_offset())..view.high_watermark;
-            let (aborted, mut is_empty) =
-                (view.log.aborted_transactions(offsets.start, offsets.end), true);
+            let aborted = view.log.aborted_transactions(offsets.start, offsets.end);
+            let mut is_empty = true;
             read_batches(view, offsets, &mut |batch| {
                 is_empty = batch.is_control() || is_aborted(batch.header(), &aborted);
                 Ok(is_empty)
@@ -346,7 +347,8 @@ impl EmbeddedCluster {
 }
 
 fn encode(records: &[NewRecord]) -> Bytes {
-    let (mut batch, now_ms) = (BatchBuilder::new(Vec::new()), Clock::default().now_ms());
+    let mut batch = BatchBuilder::new(Vec::new());
+    let now_ms = Clock::default().now_ms();
     for NewRecord { key, value, headers, timestamp } in records {
         let headers: Vec<_> =
             headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
@@ -392,7 +394,8 @@ fn read_records(
     offset: i64,
     is_committed: bool,
 ) -> ReadResult<Vec<StoredRecord>> {
-    let (start, mut records) = (offset.max(view.log.log_start_offset()), Vec::new());
+    let start = offset.max(view.log.log_start_offset());
+    let mut records = Vec::new();
     let (end, aborted) = match is_committed {
         true => {
             (view.last_stable_offset, view.log.aborted_transactions(start, view.last_stable_offset))

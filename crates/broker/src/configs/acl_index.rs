@@ -78,15 +78,15 @@ impl AclIndex {
         for (principal, host, operation, permission) in
             values.keys().flat_map(|name| serde_json::from_str(name))
         {
-            let (operation, permission) =
-                (AclOperation::from_code(operation), AclPermission::from_code(permission));
+            let operation = AclOperation::from_code(operation);
+            let permission = AclPermission::from_code(permission);
             let acl =
                 AclBinding { pattern: pattern.clone(), principal, host, operation, permission };
             let addresses = parse_acl_host(&acl.host);
             acls.0.entry(acl.principal.clone()).or_default().push(IndexedAcl { acl, addresses });
         }
-        let (name, of_type) =
-            (pattern.name.as_str(), self.by_type.entry(pattern.resource_type).or_default());
+        let name = pattern.name.as_str();
+        let of_type = self.by_type.entry(pattern.resource_type).or_default();
         let by_name = match pattern.pattern_type {
             PatternType::Prefixed => of_type.prefixed.entry(name.len()).or_default(),
             _ => &mut of_type.literal,

@@ -249,7 +249,8 @@ impl BrokerConfig {
                     .to_owned(),
             );
         }
-        let (min, max) = (self.groups.min_session_timeout, self.groups.max_session_timeout);
+        let min = self.groups.min_session_timeout;
+        let max = self.groups.max_session_timeout;
         if min > max {
             return invalid(format!(
                 "group.min.session.timeout.ms is {} and group.max.session.timeout.ms {}, but the \
@@ -260,8 +261,8 @@ impl BrokerConfig {
         }
         self.groups.consumer.validate()?;
         self.share.validate(&BTreeMap::new()).map_err(BrokerError::InvalidConfig)?;
-        let (partitions, factor) =
-            (self.offsets_topic_num_partitions, self.offsets_topic_replication_factor);
+        let partitions = self.offsets_topic_num_partitions;
+        let factor = self.offsets_topic_replication_factor;
         if partitions < 1 || factor < 1 {
             return invalid(format!(
                 "offsets.topic.num.partitions is {partitions} and \

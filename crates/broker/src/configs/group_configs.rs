@@ -113,10 +113,12 @@ const MIGRATION_POLICY: Custom<ConsumerGroupMigrationPolicy> = Custom {
 impl ConsumerGroupConfig {
     pub(crate) fn validate(&self) -> Result<(), BrokerError> {
         for setting in GroupSetting::all() {
-            let (name, time) = (setting.name, (setting.broker_value)(self));
+            let name = setting.name;
+            let time = (setting.broker_value)(self);
             if !(time.min..=time.max).contains(&time.value) {
-                let (value, min, max) =
-                    (time.value.as_millis(), time.min.as_millis(), time.max.as_millis());
+                let value = time.value.as_millis();
+                let min = time.min.as_millis();
+                let max = time.max.as_millis();
                 return Err(BrokerError::InvalidConfig(format!(
                     "group.{name} is {value}, but must be from {min} to {max}, the limits for \
                      groups"
@@ -276,7 +278,8 @@ impl GroupSetting {
             };
             let limits = (setting.broker_value)(&config.consumer);
             if !parse(value).is_some_and(|time| (limits.min..=limits.max).contains(&time)) {
-                let (min, max) = (limits.min.as_millis(), limits.max.as_millis());
+                let min = limits.min.as_millis();
+                let max = limits.max.as_millis();
                 return Err(format!(
                     "`{name}={}`: expected a number from {min} to {max}",
                     printable_value(value)

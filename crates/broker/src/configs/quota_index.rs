@@ -172,7 +172,9 @@ mod tests {
 
     #[test]
     fn security_52_most_specific_quota_applies() {
-        let (user, id, default) = (Some(Some("u")), Some(Some("c")), Some(None));
+        let user = Some(Some("u"));
+        let id = Some(Some("c"));
+        let default = Some(None);
         let order = [
             (user, id),
             (user, default),

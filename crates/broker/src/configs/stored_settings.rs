@@ -160,7 +160,8 @@ impl StoredSetting {
 
     /// Returns the message for an invalid value.
     fn check(&self, value: &str) -> Result<(), String> {
-        let (name, value) = (self.name, value.trim());
+        let name = self.name;
+        let value = value.trim();
         let is_default = match self.config_type {
             ConfigType::Boolean => value.eq_ignore_ascii_case(self.default),
             _ => value == self.default,
@@ -184,7 +185,8 @@ impl StoredSetting {
                 let limit =
                     if self.config_type == ConfigType::Int { i32::MAX.into() } else { i64::MAX };
                 let (min, max) = self.allowed.split_once("..").unwrap_or_default();
-                let (min, max) = (min.parse().unwrap_or(-limit - 1), max.parse().unwrap_or(limit));
+                let min = min.parse().unwrap_or(-limit - 1);
+                let max = max.parse().unwrap_or(limit);
                 (
                     value.parse::<i64>().is_ok_and(|number| (min..=max).contains(&number)),
                     format!("a number from {min} to {max}"),

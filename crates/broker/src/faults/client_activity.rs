@@ -175,7 +175,8 @@ mod tests {
 
     #[test]
     fn ui_18_silence_counts_from_the_fault() {
-        let (table, start) = (ClientTable::default(), Instant::now());
+        let table = ClientTable::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let client = table.connect("billing", "kcat 1");
         for (partition, second) in [(0, 0), (2, 0), (0, 20), (1, 20)] {

@@ -366,7 +366,8 @@ impl Intercepts {
             (Some(api), _) => format!("intercepts {}: {:?}", api.name(), action.0),
             (None, id) => format!("cuts the client {}", id.as_deref().unwrap_or_default()),
         };
-        let (hits, ended) = (Arc::<AtomicU64>::default(), watch::Sender::new(()));
+        let hits = Arc::<AtomicU64>::default();
+        let ended = watch::Sender::new(());
         let (last, entries) = &mut *self.state.lock();
         *last += 1;
         entries.insert(

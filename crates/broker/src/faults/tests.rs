@@ -49,7 +49,8 @@ async fn faults_never_lose_or_reorder_data() {
     let port = listener.local_addr().unwrap().port();
     let from = host(1);
     let (connected, accepted) = tokio::join!(from.connect(2, "127.0.0.1", port), listener.accept());
-    let (mut connected, (mut accepted, _)) = (connected.unwrap(), accepted.unwrap());
+    let mut connected = connected.unwrap();
+    let (mut accepted, _) = accepted.unwrap();
 
     let both_ways = |stream: FaultyStream| async move {
         let mut stream = stream;
@@ -80,7 +81,8 @@ async fn faults_never_lose_or_reorder_data() {
             tokio::task::yield_now().await;
         }
     }
-    let (one, mut other) = (one.await.unwrap(), other.await.unwrap());
+    let one = one.await.unwrap();
+    let mut other = other.await.unwrap();
     drop(one);
     assert_eq!(other.read(&mut [0; 1]).await.unwrap(), 0, "received more than was sent");
 }
@@ -116,7 +118,8 @@ async fn infinite_delay_ends_with_its_fault() {
     let port = listener.local_addr().unwrap().port();
     let from = host(1);
     let (connected, accepted) = tokio::join!(from.connect(2, "127.0.0.1", port), listener.accept());
-    let (mut connected, (mut accepted, _)) = (connected.unwrap(), accepted.unwrap());
+    let mut connected = connected.unwrap();
+    let (mut accepted, _) = accepted.unwrap();
     let fault = network.begin(NetFault::Delay(2, Duration::MAX));
     connected.write_all(&[1]).await.unwrap();
     let late = tokio::time::timeout(Duration::from_millis(100), accepted.read_u8()).await;

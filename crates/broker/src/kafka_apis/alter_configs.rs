@@ -57,8 +57,8 @@ async fn handle(
         if result.error_code.is_ok() && !request.validate_only && !removed.is_empty() {
             tracing::warn!(resource = ?result.resource_name, ?removed, "AlterConfigs removed the settings that were missing from the request");
         }
-        (resource_response.error_code, resource_response.error_message) =
-            (result.error_code, result.error_message);
+        resource_response.error_code = result.error_code;
+        resource_response.error_message = result.error_message;
     }
     response
 }
@@ -68,7 +68,8 @@ fn unnamed_settings(
     rights: &Rights,
     resource: &alter_configs_request::AlterConfigsResource,
 ) -> Vec<String> {
-    let (snapshot, name) = (context.broker.configs.load(), resource.resource_name.as_str());
+    let snapshot = context.broker.configs.load();
+    let name = resource.resource_name.as_str();
     let current = match ConfigTarget::authorize(
         context,
         rights,

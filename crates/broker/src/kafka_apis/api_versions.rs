@@ -43,7 +43,8 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
         return ApiVersionsResponse { error_code: error, ..Default::default() };
     }
     if context.version() >= 3 {
-        let (name, version) = (request.client_software_name, request.client_software_version);
+        let name = request.client_software_name;
+        let version = request.client_software_version;
         context
             .session
             .software

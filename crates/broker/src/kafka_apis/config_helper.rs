@@ -150,11 +150,13 @@ impl<'a> ConfigHelper<'a> {
         };
         // An unknown setting may be the password of a plug-in, so hide its value.
         if mode == UpdateMode::Unknown || is_secret_setting(name) {
-            (entry.is_sensitive, entry.config_type) = (true, PASSWORD);
+            entry.is_sensitive = true;
+            entry.config_type = PASSWORD;
         }
         let dynamic = |id| self.snapshot.settings.get(&SettingResource::Broker(id), name);
         if id.is_some() {
-            let (default, at_start) = (DEFAULTS.get(name), self.static_value(name));
+            let default = DEFAULTS.get(name);
+            let at_start = self.static_value(name);
             set_value(&mut entry, default.as_deref(), DEFAULT);
             set_value(
                 &mut entry,
@@ -225,7 +227,8 @@ fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
     } else {
         value.to_owned()
     };
-    (entry.value, entry.config_source) = ((!entry.is_sensitive).then_some(value), source);
+    entry.value = (!entry.is_sensitive).then_some(value);
+    entry.config_source = source;
     entry.synonyms.insert(
         0,
         DescribeConfigsSynonym { name: entry.name.clone(), value: entry.value.clone(), source },

@@ -32,7 +32,8 @@ async fn handle(
         let added = current.and_then(|current| usize::try_from(*count).ok()?.checked_sub(current));
         context.record_mutations(added.filter(|_| !request.validate_only).unwrap_or(0))
     };
-    let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+    let mut accepted = Vec::new();
+    let mut rejected = Vec::new();
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
         match check(&topic) {
             Ok(()) => accepted.push(topic),
@@ -55,8 +56,8 @@ async fn create(
         return response.results;
     }
     let names = each(&request.topics, |topic| topic.name.clone());
-    let (topics, wait) =
-        (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
+    let topics = request.topics.into_iter().map(wanted).collect();
+    let wait = timeout(request.timeout_ms);
     let results =
         context.broker.controller.create_partitions(topics, request.validate_only, wait).await;
     names.into_iter().zip(&results).map(|(name, result)| to_response(name, result)).collect()

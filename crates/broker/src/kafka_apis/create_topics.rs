@@ -35,7 +35,8 @@ async fn handle(
             new_partitions(context, topic)
         })
     };
-    let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
+    let mut accepted = Vec::new();
+    let mut rejected = Vec::new();
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
         match check(&topic) {
             Ok(()) => accepted.push(topic),
@@ -57,8 +58,8 @@ async fn create(
         return response.topics;
     }
     let names = each(&request.topics, |topic| topic.name.clone());
-    let (topics, wait) =
-        (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
+    let topics = request.topics.into_iter().map(wanted).collect();
+    let wait = timeout(request.timeout_ms);
     let results =
         context.broker.controller.create_topics(topics, request.validate_only, wait).await;
     let helper = ConfigHelper::new(&context.broker);

@@ -49,8 +49,8 @@ fn handle(
                     }| {
         let described = entries_of(resource_type, &resource_name);
         let (error_code, error_message) = error_fields(&described);
-        let (mut configs, keys) =
-            (described.unwrap_or_default(), configuration_keys.unwrap_or_default());
+        let mut configs = described.unwrap_or_default();
+        let keys = configuration_keys.unwrap_or_default();
         configs.retain(|entry| keys.is_empty() || keys.contains(&entry.name));
         for entry in &mut configs {
             entry.synonyms.retain(|_| request.include_synonyms);

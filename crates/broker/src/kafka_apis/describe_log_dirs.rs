@@ -37,7 +37,8 @@ fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Describe
         {
             continue;
         }
-        let (reader, partition) = (log.reader(), replicas.partition(&name.topic, name.partition));
+        let reader = log.reader();
+        let partition = replicas.partition(&name.topic, name.partition);
         let high_watermark = partition.map_or(0, |partition| partition.high_watermark());
         topics.entry(name.topic.clone()).or_default().push(DescribeLogDirsPartition {
             partition_index: name.partition,

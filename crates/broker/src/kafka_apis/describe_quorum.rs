@@ -41,8 +41,8 @@ fn describe(broker: &BrokerContext) -> PartitionData {
             ..Default::default()
         };
     };
-    let (high_watermark, now_ms) =
-        (broker.configs.load().version.cast_signed(), broker.clock.now_ms());
+    let high_watermark = broker.configs.load().version.cast_signed();
+    let now_ms = broker.clock.now_ms();
     let state = broker.registry.cluster_state();
     let voters = state.registered_brokers().map(|replica_id| {
         let (log_end_offset, at) = if view.brokers.contains_key(&replica_id) {

@@ -46,7 +46,8 @@ async fn describe(
     group: &DescribeShareGroupOffsetsRequestGroup,
     rights: &Rights,
 ) -> Result<Vec<TopicResult>, ErrorCode> {
-    let (broker, group_id) = (&context.broker, &group.group_id);
+    let broker = &context.broker;
+    let group_id = &group.group_id;
     broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(group_id))?;
     let response = broker.groups.submit_to_share_group(group_id, |context, id| {
@@ -61,11 +62,12 @@ async fn describe(
             .or_default()
             .extend(topic.partitions.iter().copied());
     }
-    let (mut topics, mut with_state) = (Vec::new(), BTreeSet::new());
+    let mut topics = Vec::new();
+    let mut with_state = BTreeSet::new();
     for (topic_name, numbers) in wanted {
         let found = authorized_topic_id(context, rights, AclOperation::Describe, &topic_name);
-        let (topic_id, error_code) =
-            (found.unwrap_or_default(), found.err().unwrap_or(ErrorCode::NONE));
+        let topic_id = found.unwrap_or_default();
+        let error_code = found.err().unwrap_or(ErrorCode::NONE);
         let known =
             initialized.get(&topic_name).into_iter().flat_map(|known| known.intersection(&numbers));
         with_state.extend(known.map(|number| (topic_id, *number)));

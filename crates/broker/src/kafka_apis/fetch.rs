@@ -402,7 +402,8 @@ impl FetchParams {
             true => self.broker.large_reads.clone().acquire_owned().await.ok(),
             false => None,
         };
-        let (fetch, due) = (self.clone(), std::mem::take(partitions));
+        let fetch = self.clone();
+        let due = std::mem::take(partitions);
         let result = blocking(move || {
             // Keep the permit until the read is done, even if the client disconnects.
             let _permit = permit;
@@ -569,7 +570,8 @@ impl FetchParams {
 
     /// Whether a scenario keeps the records of this leader from its followers.
     fn is_replication_held(&self, partition: &Partition) -> bool {
-        let (mocked, name) = (&self.broker.faults.intercepts.partitions, partition.name());
+        let mocked = &self.broker.faults.intercepts.partitions;
+        let name = partition.name();
         self.follower.is_some()
             && mocked.get(&name.topic, name.partition).unreplicated_on
                 == Some(self.broker.config.node_id)

@@ -137,7 +137,8 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
 /// The response to a request that fails as a whole.
 fn error_response(request: &FindCoordinatorRequest, code: ErrorCode) -> FindCoordinatorResponse {
     if request.coordinator_keys.is_empty() {
-        let (node_id, port) = (NO_LEADER, NO_LEADER);
+        let node_id = NO_LEADER;
+        let port = NO_LEADER;
         return FindCoordinatorResponse { error_code: code, node_id, port, ..Default::default() };
     }
     let coordinators = each(&request.coordinator_keys, |key| Coordinator {

@@ -58,7 +58,8 @@ pub(super) async fn handle(
     let validate_only = request.validate_only;
     let mut results = vec![Ok(()); request.resources.len()];
     // Each of these two lists is saved with one write.
-    let (mut topics, mut named) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut named = Vec::new();
     for (index, resource) in request.resources.iter().enumerate() {
         match check(resource) {
             Ok((ConfigTarget::Topic, changes)) => topics.push((index, (resource.clone(), changes))),

@@ -45,7 +45,8 @@ impl<'a> LeaderHints<'a> {
         if !LEADER_MOVED.contains(&error) {
             return None;
         }
-        let (topic, broker) = (topic()?, &self.context.broker);
+        let topic = topic()?;
+        let broker = &self.context.broker;
         let snapshot = broker.metadata_cache.load();
         let cached = || {
             let partition = snapshot.topic(&topic)?.partition(partition)?;
@@ -58,7 +59,8 @@ impl<'a> LeaderHints<'a> {
         let leader = snapshot.broker(id).filter(|_| id != NO_LEADER);
         self.endpoints.extend(leader.and_then(|leader| {
             let endpoint = leader.endpoint(&self.context.session.listener)?;
-            let (host, rack) = (endpoint.host.clone(), leader.rack.clone());
+            let host = endpoint.host.clone();
+            let rack = leader.rack.clone();
             Some((id, LeaderEndpoint { host, port: i32::from(endpoint.port), rack }))
         }));
         Some((id, epoch))
@@ -72,7 +74,8 @@ impl<'a> LeaderHints<'a> {
         errors: impl Fn(&T) -> [ErrorCode; N],
         build: impl Fn(i32, T, (i32, i32)) -> P,
     ) -> BTreeMap<Uuid, Vec<P>> {
-        let (mut topics, context) = (BTreeMap::<_, Vec<_>>::new(), self.context);
+        let mut topics = BTreeMap::<_, Vec<_>>::new();
+        let context = self.context;
         for ((id, number), result) in results {
             let leader = errors(&result)
                 .into_iter()

@@ -94,7 +94,8 @@ async fn auto_create(
         };
         names.filter(creatable).take(MAX_AUTO_CREATED).collect()
     };
-    let (mut names, mut refused) = (Vec::new(), BTreeMap::new());
+    let mut names = Vec::new();
+    let mut refused = BTreeMap::new();
     for name in missing {
         if let Err(denied) = rights.authorize_creation(name) {
             refused.insert(name.to_owned(), denied.code());

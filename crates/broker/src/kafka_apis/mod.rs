@@ -264,7 +264,8 @@ impl KafkaApis {
         let row = head.api().and_then(row_of);
         let row =
             row.ok_or_else(|| CloseReason(format!("unsupported API key {}", head.api_key)))?;
-        let (version, versions) = (head.api_version, row.versions);
+        let version = head.api_version;
+        let versions = row.versions;
         // A client sends ApiVersions before it knows the supported versions, so that API returns an
         // error instead (KIP-511).
         if !versions.contains(version) && row.api != ApiKey::ApiVersions {
@@ -276,7 +277,8 @@ impl KafkaApis {
             }
             return Err(CloseReason(reason));
         }
-        let (broker, large_requests) = (self.broker.clone(), self.large_requests.clone());
+        let broker = self.broker.clone();
+        let large_requests = self.large_requests.clone();
         Ok((
             row,
             RequestContext {
@@ -449,7 +451,8 @@ impl RequestContext {
 
     /// Adds the request to the metrics.
     fn count(&self, response: &dyn Response) {
-        let (time, mut errors) = (self.received_at.elapsed(), BTreeMap::new());
+        let time = self.received_at.elapsed();
+        let mut errors = BTreeMap::new();
         response.for_each_error_code(&mut |code| *errors.entry(code).or_default() += 1);
         self.broker.counters.requests.record(self.api, self.version(), time, &errors);
     }

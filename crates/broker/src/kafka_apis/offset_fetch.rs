@@ -300,7 +300,8 @@ mod tests {
 
     #[test]
     fn coordinator_34_id_of_a_deleted_topic_is_unknown() {
-        let (deleted, successor) = (Uuid([1; 16]), Uuid([2; 16]));
+        let deleted = Uuid([1; 16]);
+        let successor = Uuid([2; 16]);
         let offset = OffsetCommitValue { offset: 25, topic_id: successor, ..Default::default() };
         let mut offsets = FetchedOffsets {
             committed: BTreeMap::new(),

@@ -379,7 +379,8 @@ impl RequestAppender {
         header: &BatchHeader,
         result: &Result<(Arc<Partition>, Appended), AppendRejection>,
     ) -> Option<Arc<AcknowledgementStatus>> {
-        let (recorder, acks) = (self.recorder.as_ref()?, self.request.acks);
+        let recorder = self.recorder.as_ref()?;
+        let acks = self.request.acks;
         match result {
             Ok((partition, Appended { info, led_since })) => {
                 Some(recorder.record_append(SeenAppend {
@@ -398,8 +399,8 @@ impl RequestAppender {
             }
             Err(rejection) => {
                 let topic = self.broker.metadata_cache.load().topic(topic)?.id;
-                let (partition, records) =
-                    (JournalPartition { topic, number }, header.record_count.unsigned_abs());
+                let partition = JournalPartition { topic, number };
+                let records = header.record_count.unsigned_abs();
                 recorder.record(ClientAction::Refusal {
                     partition,
                     records: records.into(),

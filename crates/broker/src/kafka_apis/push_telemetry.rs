@@ -30,7 +30,8 @@ fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(
         &subscription,
         broker.replica_manager.now(),
     )?;
-    let (mut payload, limit) = (Vec::new(), broker.config.telemetry_max_bytes);
+    let mut payload = Vec::new();
+    let limit = broker.config.telemetry_max_bytes;
     if request.metrics.len() > limit {
         return Err(ErrorCode::TELEMETRY_TOO_LARGE);
     }

@@ -249,7 +249,8 @@ impl WaitingShareFetch<'_> {
 
     /// Reads and locks records. Returns whether another try may find records without a wait.
     async fn read(&mut self, ready: Vec<Arc<SharePartition>>) -> bool {
-        let (broker, mut can_continue) = (&self.context.broker, false);
+        let broker = &self.context.broker;
+        let mut can_continue = false;
         for share in ready {
             let key = (share.key.topic_id, share.key.partition);
             match self.reader.read(&share).await {

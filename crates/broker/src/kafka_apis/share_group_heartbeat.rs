@@ -48,7 +48,8 @@ async fn submit(
     context: &RequestContext,
     request: ShareGroupHeartbeatRequest,
 ) -> Result<ShareGroupHeartbeatResponse, ErrorCode> {
-    let (broker, group_id) = (Arc::clone(&context.broker), request.group_id.clone());
+    let broker = Arc::clone(&context.broker);
+    let group_id = request.group_id.clone();
 
     let client_id = context.head.client_id.clone().unwrap_or_default();
     let heartbeat = ShareHeartbeat {

@@ -149,8 +149,8 @@ impl ShareSessionRequest {
         &mut self,
         context: &RequestContext,
     ) -> Vec<(TopicIdPartition, ErrorCode)> {
-        let (mut results, deadline) =
-            (Vec::new(), Instant::now() + context.broker.shares.config.write_timeout);
+        let mut results = Vec::new();
+        let deadline = Instant::now() + context.broker.shares.config.write_timeout;
         for (key, applied) in std::mem::take(&mut self.acknowledged) {
             results.push(match applied {
                 Ok(pending) => (key, pending.wait(deadline).await),
@@ -170,7 +170,8 @@ fn close_with_connection(
     session: Arc<ShareSession>,
     permit: OwnedSemaphorePermit,
 ) {
-    let (broker, reading) = (Arc::clone(&context.broker), context.session.reading.clone());
+    let broker = Arc::clone(&context.broker);
+    let reading = context.session.reading.clone();
     context.broker.request_tasks.spawn(async move {
         let _permit = permit;
         tokio::select! {

@@ -70,7 +70,8 @@ impl ClientInstances {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
         // The first push may come early, because clients add a jitter.
-        (instance.next_subscribe_at, instance.next_push_at) = (now + subscription.interval, now);
+        instance.next_subscribe_at = now + subscription.interval;
+        instance.next_push_at = now;
         Ok(())
     }
 
@@ -87,7 +88,8 @@ impl ClientInstances {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
         // After the next two errors, the client subscribes again at once.
-        (instance.next_subscribe_at, instance.next_push_at) = (now, now + subscription.interval);
+        instance.next_subscribe_at = now;
+        instance.next_push_at = now + subscription.interval;
         if request.subscription_id != subscription.id {
             self.unknown_subscriptions += 1;
             return Err(ErrorCode::UNKNOWN_SUBSCRIPTION_ID);

@@ -151,8 +151,8 @@ impl RequestMetrics {
                     "Error codes in responses, including NONE.",
                 );
             }
-            let (name, help) =
-                ("TotalTimeMs", "Milliseconds from a request until its response is ready.");
+            let name = "TotalTimeMs";
+            let help = "Milliseconds from a request until its response is ready.";
             let mut requests = 0.0;
             for (limit, count) in BUCKETS_MS.into_iter().zip(counts.by_time) {
                 requests += count as f64;

@@ -55,7 +55,8 @@ impl ClientQuotaManager {
     pub(crate) fn new(config: &SocketConfig, configs: SharedConfigs) -> Arc<Self> {
         let buckets =
             Mutex::new(QuotaBuckets { by_key: HashMap::default(), swept_at: Instant::now() });
-        let (window, window_count) = (config.quota_window_size, config.quota_window_num);
+        let window = config.quota_window_size;
+        let window_count = config.quota_window_num;
         Arc::new(Self { configs, window, window_count, hasher: RandomState::new(), buckets })
     }
 
@@ -183,7 +184,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn security_53_client_that_pauses_gets_its_rate() {
-        let (quota, started_at) = (manager().quota(QuotaType::Fetch, 1_000.0, "a"), Instant::now());
+        let quota = manager().quota(QuotaType::Fetch, 1_000.0, "a");
+        let started_at = Instant::now();
         for _ in 0..220 {
             quota.record(500.0);
             advance(quota.throttle_time()).await;

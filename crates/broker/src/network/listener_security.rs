@@ -39,8 +39,8 @@ impl ListenerSecurity {
     /// Reads the keys and certificates of a listener. Blocking.
     pub(crate) fn open(config: &BrokerConfig, listener: &str) -> Result<Self, BrokerError> {
         let open = || {
-            let (protocol, settings) =
-                (config.security.protocol(listener), config.security.of_listener(listener)?);
+            let protocol = config.security.protocol(listener);
+            let settings = config.security.of_listener(listener)?;
             let tls = protocol.has_tls().then(|| settings.open_tls()).transpose()?;
             if config.is_for_clients(listener) {
                 let sasl = protocol.has_sasl().then(|| settings.open_sasl()).transpose()?;
@@ -148,7 +148,8 @@ impl BrokerLogin {
         };
         let salt = hash.hmac(security.cluster_secret.expose(), b"Salt");
         let (keys, configured) = if security.inter_broker_mechanism.is_some() {
-            let (user, password) = (option("username")?.expose().clone(), option("password")?);
+            let user = option("username")?.expose().clone();
+            let password = option("password")?;
             let keys =
                 ScramKeys::derive(hash, password.as_ref(), salt.expose(), DEFAULT_ITERATIONS);
             (keys, Some(PlainMessage { authzid: String::new(), user, password }))

@@ -243,7 +243,8 @@ mod tests {
         let pending = Arc::new(PendingLogins::new(Duration::from_secs(10)));
         let started_at = Instant::now();
         for number in 0..3 * MAX_PENDING_LOGINS {
-            let (place, pending) = (pending.admit().await, Arc::clone(&pending));
+            let place = pending.admit().await;
+            let pending = Arc::clone(&pending);
             assert_eq!(started_at.elapsed().as_secs() as usize, number / MAX_PENDING_LOGINS);
             tokio::spawn(async move {
                 pending.overdue().await;

@@ -208,8 +208,10 @@ async fn security_54_full_client_listener_leaves_room_for_brokers() {
     let loopback = ListenerConfig::loopback(0);
     let clients = SocketServer::bind(&loopback, &Host::alone(1), true).unwrap();
     let brokers = SocketServer::bind(&loopback, &Host::alone(1), false).unwrap();
-    let (for_clients, for_brokers) = (0, 1);
-    let (release, handled) = (Arc::default(), Arc::default());
+    let for_clients = 0;
+    let for_brokers = 1;
+    let release = Arc::default();
+    let handled = Arc::default();
     let handler: Arc<dyn RequestHandler> = Arc::new(Echo { release, response_padding: 0, handled });
     let gate = TaskGate::new(tokio::runtime::Handle::current());
     let config = SocketConfig { max_connections: 1, ..Default::default() };
@@ -480,7 +482,8 @@ impl RequestHandler for Large {
         let id = decode_request_head(&mut Decoder::new(frame)).unwrap().correlation_id;
         let is_small = id % 2 == 1;
         let padding = if is_small { 1 << 10 } else { 1 << 20 };
-        let (memory, large_ones) = (self.memory.clone(), self.large_ones.clone());
+        let memory = self.memory.clone();
+        let large_ones = self.large_ones.clone();
         Box::pin(async move {
             Ok(Reply::InTurn(Box::pin(async move {
                 let reservation = memory.reserve(padding).await;

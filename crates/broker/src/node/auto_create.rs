@@ -95,7 +95,8 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         replication_factor: -1,
         ..Default::default()
     };
-    let (config, transactions) = (&broker.config, &broker.config.transactions);
+    let config = &broker.config;
+    let transactions = &broker.config.transactions;
     let shares = &broker.shares.config.state_topic;
     let (partitions, replicas, segment_bytes) = match name {
         OFFSETS_TOPIC => (

@@ -65,7 +65,8 @@ impl BrokerContext {
     }
 
     fn write_replicas(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
-        let (id, configs) = (self.config.node_id, self.configs.load());
+        let id = self.config.node_id;
+        let configs = self.configs.load();
         let mut by_min_isr = BTreeMap::new();
         for topic in metadata.topics() {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
@@ -155,7 +156,8 @@ impl BrokerContext {
         );
         let mut out = out.group("kafka.log:type=Log");
         for partition in self.replica_manager.partitions() {
-            let (name, log) = (partition.name(), partition.reader());
+            let name = partition.name();
+            let log = partition.reader();
             if log.log_end_offset() > 0 {
                 out.label("topic", &name.topic)
                     .label("partition", name.partition)

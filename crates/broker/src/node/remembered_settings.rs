@@ -36,7 +36,8 @@ pub(crate) fn apply_remembered_settings(
     has_data: bool,
     configs: &mut [BrokerConfig],
 ) -> Result<(), BrokerError> {
-    let (fs, path) = (&**data_dir.file_system(), data_dir.path().join(FILE));
+    let fs = &**data_dir.file_system();
+    let path = data_dir.path().join(FILE);
     let corrupt = |cause: String| BrokerError::CorruptState {
         path: path.clone(),
         reason: format!("{cause}; correct the file, or move it away and set the retention again"),
@@ -156,7 +157,8 @@ mod tests {
             config.log.retention_ms = -1;
             config.groups.offsets_retention = Duration::MAX;
         });
-        let (first, next) = (first.unwrap(), start(&fs, |config| config.node_id = 2).unwrap());
+        let first = first.unwrap();
+        let next = start(&fs, |config| config.node_id = 2).unwrap();
         assert_eq!(next.log, first.log);
         assert!(next.groups.offsets_retention > Duration::from_hours(24 * 365_000));
     }

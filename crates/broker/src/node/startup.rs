@@ -213,8 +213,9 @@ fn listen_to_configs(
     controller: &Arc<Controller>,
 ) {
     // Weak references, so that the registry does not keep a killed broker in memory.
-    let (id, replicas, controller) =
-        (replicas.node_id(), Arc::downgrade(replicas), Arc::downgrade(controller));
+    let id = replicas.node_id();
+    let replicas = Arc::downgrade(replicas);
+    let controller = Arc::downgrade(controller);
     let apply = move |topic: Option<&str>| {
         let Some((replicas, controller)) = replicas.upgrade().zip(controller.upgrade()) else {
             return;
@@ -267,7 +268,8 @@ fn reject_cluster_dir(data_dir: &DataDir) -> Result<(), BrokerError> {
 /// Rejects logs without a cluster state: a new state would belong to another cluster, and the logs
 /// would not be accessible.
 fn reject_orphaned_logs(data_dir: &DataDir) -> Result<(), BrokerError> {
-    let (fs, state) = (data_dir.file_system(), data_dir.path().join(SINGLE_BROKER_REGISTRY_FILE));
+    let fs = data_dir.file_system();
+    let state = data_dir.path().join(SINGLE_BROKER_REGISTRY_FILE);
     let logs = data_dir.path().join(LOGS);
     if fs.exists(&logs.join(META_PROPERTIES)) && !fs.exists(&state) {
         let reason = format!(

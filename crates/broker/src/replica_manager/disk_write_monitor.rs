@@ -29,7 +29,8 @@ pub(crate) struct DiskWriteMonitor {
 
 impl DiskWriteMonitor {
     pub(crate) fn new(faults: DiskFaults) -> Self {
-        let (writing_since, slow_until) = (AtomicU64::new(0), AtomicU64::new(0));
+        let writing_since = AtomicU64::new(0);
+        let slow_until = AtomicU64::new(0);
         Self { faults, created: Instant::now(), writing_since, slow_until }
     }
 

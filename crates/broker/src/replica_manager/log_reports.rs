@@ -97,7 +97,8 @@ impl ReplicaManager {
             );
         }
         if !missing.is_empty() {
-            let (dir, count) = (self.logs.dir().display(), missing.len());
+            let dir = self.logs.dir().display();
+            let count = missing.len();
             missing.truncate(MAX_NAMED_PARTITIONS);
             tracing::warn!(%dir, count, first = missing.join(" "), "logs are missing: their records are lost unless another replica has them");
         }

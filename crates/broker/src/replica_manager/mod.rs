@@ -368,7 +368,8 @@ impl ReplicaManager {
                     // high watermark.
                     let known = known.max(log.reader().log_start_offset());
                     let own = ReplicationState::new(self.node_id, self.lag_time_max, end, known);
-                    let (queues, disk_writes) = (self.queues.clone(), self.disk_writes.clone());
+                    let queues = self.queues.clone();
+                    let disk_writes = self.disk_writes.clone();
                     let partition = Partition::new(topic.id, log, own, queues, disk_writes);
                     partition.update_config(|| config.clone(), self.now());
                     self.repair_damage(&partition, state);

@@ -69,7 +69,8 @@ impl Watchers {
         waiter: &Arc<Waiter>,
         index: usize,
     ) -> WaiterRegistration {
-        let (waiter, list) = (waiter.clone(), self.clone());
+        let waiter = waiter.clone();
+        let list = self.clone();
         let entry = Arc::new(WatchEntry { waiter, index, list, is_listed: AtomicBool::new(false) });
         Self::add(&entry);
         WaiterRegistration(entry)
@@ -128,7 +129,8 @@ mod tests {
 
     #[tokio::test]
     async fn early_changes_are_kept_once_and_drop_unregisters() {
-        let (one, other) = (Arc::new(Watchers::default()), Arc::new(Watchers::default()));
+        let one = Arc::new(Watchers::default());
+        let other = Arc::new(Watchers::default());
         let waiter = Arc::new(Waiter::default());
         let registrations = [one.register(&waiter, 0), other.register(&waiter, 7)];
         other.wake();

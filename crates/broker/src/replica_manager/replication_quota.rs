@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn admin_38_large_batches_average_to_the_rate() {
-        let (mut bucket, mut sent) = (ByteBucket::default(), 0);
+        let mut bucket = ByteBucket::default();
+        let mut sent = 0;
         for half_seconds in 0..200 {
             if bucket.available(1_000.0, Duration::from_millis(500 * half_seconds)) > 0 {
                 bucket.used += 3_000.0;

@@ -68,7 +68,8 @@ impl TaskGate {
         &self,
         task: F,
     ) -> impl Future<Output = F::Output> + Send + use<F> {
-        let (state, mut task) = (Arc::clone(&self.state), Box::pin(task));
+        let state = Arc::clone(&self.state);
+        let mut task = Box::pin(task);
         #[cfg(any(test, feature = "simulation"))]
         let broker = self.broker;
         poll_fn(move |context| {

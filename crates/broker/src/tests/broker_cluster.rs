@@ -272,7 +272,8 @@ impl TestController {
         let cluster = TestCluster::start([1, 2]).await;
         // Add the topic only to the stored cluster state. The real controller does not know it.
         let mut state = ClusterState::clone(&cluster.registry.cluster_state());
-        let (id, partitions) = (Self::TOPIC, vec![PartitionRegistration::new(vec![1], |_| true)]);
+        let id = Self::TOPIC;
+        let partitions = vec![PartitionRegistration::new(vec![1], |_| true)];
         state
             .topics
             .insert("t".to_owned(), TopicState { id, configs: BTreeMap::new(), partitions }.into());
@@ -301,7 +302,8 @@ impl TestController {
             topic_id,
             partition_states: vec![partition],
         }];
-        let (controller_epoch, broker_epoch) = (self.controller_epoch, self.broker_epoch);
+        let controller_epoch = self.controller_epoch;
+        let broker_epoch = self.broker_epoch;
         let request = LeaderAndIsrRequest {
             controller_epoch,
             broker_epoch,

@@ -9,7 +9,8 @@ use crate::tests::test_cluster::{INTERNAL, TestCluster, connect};
 
 #[tokio::test]
 async fn security_55_plain_cluster_refuses_other_programs() {
-    let (cluster, other) = (TestCluster::start([1]).await, TestCluster::start([1]).await);
+    let cluster = TestCluster::start([1]).await;
+    let other = TestCluster::start([1]).await;
     let address = cluster.brokers[&1].listener_address(INTERNAL).unwrap();
     let without_login =
         connect(address).await.unwrap().call(4, &StopReplicaRequest::default()).await;

@@ -19,7 +19,8 @@ async fn log_36_compacted_topic_keeps_the_last_value_of_each_key() {
     client.create_topic("t", 1, &[("cleanup.policy", "compact")]).await;
     for n in 0..400 {
         let mut batch = BatchBuilder::new(Vec::new());
-        let (key, value) = (format!("key {}", n % 5), format!("{n}"));
+        let key = format!("key {}", n % 5);
+        let value = format!("{n}");
         batch.append(now_ms(), Some(key.as_bytes()), Some(value.as_bytes()), &[]);
         let produced = client.produce("t", 0, batch.seal(Seal::default()).into()).await;
         assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, n));
@@ -66,8 +67,9 @@ async fn log_33_response_names_the_refused_records() {
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[("cleanup.policy", "compact")]).await;
     let key = Some(&b"k"[..]);
-    let (valid, keyless, tomorrow) =
-        ((now_ms(), key), (now_ms(), None), (now_ms() + 86_400_000, key));
+    let valid = (now_ms(), key);
+    let keyless = (now_ms(), None);
+    let tomorrow = (now_ms() + 86_400_000, key);
     for (records, code, expected) in [
         ([keyless, valid, keyless], ErrorCode::INVALID_RECORD, [0, 2]),
         ([valid, keyless, tomorrow], ErrorCode::INVALID_TIMESTAMP, [1, 2]),

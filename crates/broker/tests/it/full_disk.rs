@@ -76,8 +76,8 @@ async fn deleting_a_topic_frees_space_on_a_full_disk() {
 
 #[tokio::test]
 async fn broker_starts_when_the_disk_fills_up_during_the_start() {
-    let (inner, faults) =
-        (FaultyFileSystem::new(MemoryFileSystem::shared()), DiskFaults::default());
+    let inner = FaultyFileSystem::new(MemoryFileSystem::shared());
+    let faults = DiskFaults::default();
     let disk = faults.wrap(Arc::new(inner.clone()));
     // The file with the address of the broker is written last.
     inner.on_operation(move |operation, path| {
@@ -91,7 +91,8 @@ async fn broker_starts_when_the_disk_fills_up_during_the_start() {
 
 #[tokio::test]
 async fn broker_starts_without_its_address_file_when_no_space_is_left() {
-    let (memory, faults) = (MemoryFileSystem::shared(), DiskFaults::default());
+    let memory = MemoryFileSystem::shared();
+    let faults = DiskFaults::default();
     let inner = FaultyFileSystem::new(Arc::clone(&memory));
     let disk = faults.wrap(Arc::new(inner.clone()));
     inner.on_operation(move |operation, path| {

@@ -90,8 +90,10 @@ async fn hanging_flush_affects_only_its_partition() {
 async fn flush_hangs(fsync: FsyncPolicy, visible_end: i64) {
     let disk = HangingDisk::new();
     let broker = disk.broker(fsync).await;
-    let (mut client, mut bystander) = (Client::to(&broker).await, Client::to(&broker).await);
-    let (mut consumer, mut other) = (Client::to(&broker).await, Client::to(&broker).await);
+    let mut client = Client::to(&broker).await;
+    let mut bystander = Client::to(&broker).await;
+    let mut consumer = Client::to(&broker).await;
+    let mut other = Client::to(&broker).await;
     client.create_topic("synced", 1, &[("flush.messages", "1")]).await;
     client.create_topic("t", 1, &[]).await;
     disk.hang_syncs_of("synced-0");

@@ -39,8 +39,10 @@ fn probes(config_type: &str, default: &str, valid: &str) -> Vec<(String, bool)> 
 
 #[test]
 fn cluster_05_each_setting_has_kafkas_range() {
-    let (table, defaults) = (std::fs::read_to_string(TABLE).unwrap(), BrokerConfig::new("unused"));
-    let (mut rows, mut wrong) = (0, Vec::new());
+    let table = std::fs::read_to_string(TABLE).unwrap();
+    let defaults = BrokerConfig::new("unused");
+    let mut rows = 0;
+    let mut wrong = Vec::new();
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         let column = |index| line.split('\t').nth(index).unwrap_or_default();
         let name = column(0);
@@ -67,8 +69,8 @@ fn cluster_05_each_setting_has_kafkas_range() {
 
 #[tokio::test]
 async fn cluster_05_cluster_starts_with_kafkas_security_defaults() {
-    let (table, mut builder) =
-        (std::fs::read_to_string(TABLE).unwrap(), EmbeddedCluster::builder().brokers(1));
+    let table = std::fs::read_to_string(TABLE).unwrap();
+    let mut builder = EmbeddedCluster::builder().brokers(1);
     let is_for_security = |line: &&str| {
         ["ssl.", "sasl.", "security.", "connections."].iter().any(|start| line.starts_with(start))
     };

@@ -17,7 +17,8 @@ use crate::support::{Client, SOON, batch, config_on, start};
 async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
     let dir = tempfile::tempdir().unwrap();
     let mut expected = Vec::new();
-    let (mut cluster_id, mut epochs) = (None, Vec::new());
+    let mut cluster_id = None;
+    let mut epochs = Vec::new();
     for (round, fsync) in [
         FsyncPolicy::Os,
         FsyncPolicy::EveryBatch,
@@ -186,7 +187,8 @@ async fn log_of_an_unknown_topic_is_kept_as_a_stray() {
 async fn damaged_state_files_are_recovered() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
-    let (mut client, cluster_id) = (Client::to(&broker).await, broker.cluster_id());
+    let mut client = Client::to(&broker).await;
+    let cluster_id = broker.cluster_id();
     client.create_topic("t", 1, &[]).await;
     client.produce("t", 0, batch(&["a"])).await;
     broker.shutdown().await.unwrap();
@@ -296,8 +298,10 @@ async fn concurrent_start_or_join_starts_one_broker() {
 
 #[tokio::test]
 async fn brokers_in_one_process_are_independent() {
-    let (one, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (one, other) = (start(one.path()).await, start(other.path()).await);
+    let one = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
+    let one = start(one.path()).await;
+    let other = start(other.path()).await;
     assert_ne!(one.cluster_id(), other.cluster_id());
     Client::to(&one).await.create_topic("t", 1, &[]).await;
     let all = MetadataRequest { topics: None, ..Default::default() };

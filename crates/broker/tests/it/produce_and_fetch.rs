@@ -298,7 +298,8 @@ async fn fetch_returns_the_same_errors_as_kafka() {
 
     // An unknown fetch session, and an unknown follower.
     let mut request = fetch_request("t", 0, 0, 0);
-    (request.session_id, request.session_epoch) = (77, 5);
+    request.session_id = 77;
+    request.session_epoch = 5;
     let response = client.call(12, &request).await;
     assert_eq!(response.error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     let mut request = fetch_request("t", 0, 0, 0);
@@ -328,7 +329,8 @@ async fn broker_without_a_replica_returns_the_leader() {
     );
     let topic_id = client.metadata(&["t"]).await.topics[0].topic_id;
     let mut request = fetch_request("t", 0, 0, 0);
-    (request.topics[0].topic, request.topics[0].topic_id) = (String::new(), topic_id);
+    request.topics[0].topic = String::new();
+    request.topics[0].topic_id = topic_id;
     let fetched = client.call(17, &request).await;
     let response = &fetched.responses[0].partitions[0];
     assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -471,7 +473,8 @@ async fn large_fetch_from_a_slow_disk_does_not_block_other_clients() {
     let mut config = BrokerConfig::new("data");
     config.file_system = Arc::new(disk.clone());
     let broker = Broker::start(config).await.unwrap();
-    let (mut client, mut bystander) = (Client::to(&broker).await, Client::to(&broker).await);
+    let mut client = Client::to(&broker).await;
+    let mut bystander = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     for _ in 0..3 {
         assert!(client.produce("t", 0, batch(&[&"x".repeat(200_000)])).await.error_code.is_ok());

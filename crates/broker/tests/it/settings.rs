@@ -211,7 +211,8 @@ async fn error_about_a_very_long_name_or_value_is_sent() {
     let broker = start(dir.path(), &[]).await;
     broker.create_topic("t", 1, 1).await.unwrap();
     let mut client = Client::to(&broker).await;
-    let (long, mut messages) = ("é".repeat(16_383), Vec::new());
+    let long = "é".repeat(16_383);
+    let mut messages = Vec::new();
     for (resource_type, resource_name, name, value) in [
         (2, "t", "retention.ms", &*long),
         (2, "t", &*long, "1"),

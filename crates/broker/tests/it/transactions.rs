@@ -62,7 +62,8 @@ impl Producer {
             ..Default::default()
         };
         let response = producer.call(COORDINATOR, 5, &init).await;
-        (producer.id, producer.epoch) = (response.producer_id, response.producer_epoch);
+        producer.id = response.producer_id;
+        producer.epoch = response.producer_epoch;
         producer
     }
 

@@ -95,7 +95,8 @@ pub(crate) struct HtmlReport<'a> {
 
 impl Display for HtmlReport<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (title, style) = (Escaped(self.title), include_str!("style.css"));
+        let title = Escaped(self.title);
+        let style = include_str!("style.css");
         writeln!(f, "{HEAD}<title>{title}</title><style>{style}</style>")?;
         let (headline, rest) = self.summary.split_once('\n').unwrap_or((self.summary, ""));
         write!(f, "<main><header><h1>{title}</h1>")?;
@@ -132,7 +133,8 @@ impl Display for HtmlReport<'_> {
 fn write_overview(f: &mut Formatter<'_>, runs: &[(usize, &HtmlRun<'_>)]) -> fmt::Result {
     f.write_str(r#"<nav class="card" aria-label="Scenarios">"#)?;
     for (index, run) in runs {
-        let (name, headline) = (Escaped(run.name), Escaped(run.headline().unwrap_or_default()));
+        let name = Escaped(run.name);
+        let headline = Escaped(run.headline().unwrap_or_default());
         let verdict = verdict_tag(run.verdict);
         writeln!(
             f,
@@ -156,8 +158,9 @@ fn verdict_tag(verdict: Verdict) -> String {
 }
 
 fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Result {
-    let (name, verdict, description) =
-        (Escaped(run.name), verdict_tag(run.verdict), Escaped(run.description));
+    let name = Escaped(run.name);
+    let verdict = verdict_tag(run.verdict);
+    let description = Escaped(run.description);
     write!(f, r#"<section class="card" id="run-{index}"><header><h2>{name}</h2>{verdict}"#)?;
     writeln!(f, r#"<span class="muted">{description}</span></header>"#)?;
     for Remark { label, text, shows_damage } in run.remarks {
@@ -173,8 +176,8 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
     write_timeline(f, run.report)?;
     write_clients(f, &run.report.clients)?;
     if !run.output_tail.is_empty() {
-        let (open, tail) =
-            (if run.verdict == Verdict::Failed { " open" } else { "" }, Escaped(run.output_tail));
+        let open = if run.verdict == Verdict::Failed { " open" } else { "" };
+        let tail = Escaped(run.output_tail);
         write!(
             f,
             r#"<details class="part"{open}><summary>The end of the program's output</summary>"#

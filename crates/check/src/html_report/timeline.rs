@@ -32,8 +32,8 @@ impl TimeAxis {
 
     /// Returns the attribute that places an element. Without `to_ms`, it reaches the end.
     fn place(&self, from_ms: u64, to_ms: Option<u64>) -> String {
-        let (left, right) =
-            (self.percent(from_ms), self.percent(to_ms.unwrap_or(self.end_ms).max(from_ms)));
+        let left = self.percent(from_ms);
+        let right = self.percent(to_ms.unwrap_or(self.end_ms).max(from_ms));
         format!(r#"style="left:{left:.2}%;width:{:.2}%""#, right - left)
     }
 
@@ -101,8 +101,8 @@ fn write_faults(f: &mut Formatter<'_>, axis: &TimeAxis, faults: &[FaultSpan]) ->
     write_rows(f, "Faults", &rows, |f, faults| {
         f.write_str(r#"<div class="track">"#)?;
         for fault in faults {
-            let (from, to) =
-                (seconds(fault.from_ms), fault.to_ms.map_or("the end".to_owned(), seconds));
+            let from = seconds(fault.from_ms);
+            let to = fault.to_ms.map_or("the end".to_owned(), seconds);
             let place = axis.place(fault.from_ms, fault.to_ms);
             write!(f, r#"<i class="fault" {place} title="from {from} to {to}"></i>"#)?;
         }
@@ -128,10 +128,8 @@ fn write_leaders(f: &mut Formatter<'_>, axis: &TimeAxis, changes: &[LeaderChange
         |f, changes| {
             f.write_str(r#"<div class="track">"#)?;
             for (index, LeaderChange { at_ms, leader, .. }) in changes.iter().enumerate() {
-                let (place, at) = (
-                    axis.place(*at_ms, changes.get(index + 1).map(|next| next.at_ms)),
-                    seconds(*at_ms),
-                );
+                let place = axis.place(*at_ms, changes.get(index + 1).map(|next| next.at_ms));
+                let at = seconds(*at_ms);
                 if *leader < 0 {
                     write!(f, r#"<i class="leaderless" {place} title="no leader from {at}"></i>"#)?;
                 } else {

@@ -27,8 +27,9 @@ pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec
     if missing.is_empty() || unexpected.is_empty() {
         return Vec::new();
     }
-    let (expected, missing, unexpected) =
-        (with_parts(expected), with_parts(missing), with_parts(unexpected));
+    let expected = with_parts(expected);
+    let missing = with_parts(missing);
+    let unexpected = with_parts(unexpected);
     let mut paths: Vec<&String> = missing[0].1.keys().collect();
     paths.sort_by_key(|path| *path != KEY_FIELD);
     let mut identities: Vec<Vec<&String>> = paths.iter().map(|path| vec![*path]).collect();

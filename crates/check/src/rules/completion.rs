@@ -147,7 +147,8 @@ impl Completion {
         if is_committed && sample.missing == Some(0) {
             return Some(Ending::Finished);
         }
-        let (without_progress, idle) = (now - self.progress_at, now - self.active_at);
+        let without_progress = now - self.progress_at;
+        let idle = now - self.active_at;
         let is_looping = !is_committed && sample.rereads >= self.best.rereads + LIVELOCK_REREADS;
         let seems_done = is_committed || (sample.is_fetched && !self.profile.commits_reach_end);
         let may_end_when_quiet = match (self.patience, sample.missing) {
@@ -177,12 +178,15 @@ impl Completion {
     }
 
     fn record(&mut self, now: Duration, sample: Sample) {
-        let (best, profile) = (&mut self.best, &mut self.profile);
+        let best = &mut self.best;
+        let profile = &mut self.profile;
         if sample.result_version > best.result_version {
             profile.result_pause = profile.result_pause.max(now - self.changed_at);
-            (profile.work_time, profile.productive_lines) = (now, sample.fed);
-            (best.result_version, self.changed_at, self.active_at) =
-                (sample.result_version, now, now);
+            profile.work_time = now;
+            profile.productive_lines = sample.fed;
+            best.result_version = sample.result_version;
+            self.changed_at = now;
+            self.active_at = now;
         }
         let lag = (sample.fed as u64).saturating_sub(sample.committed.try_into().unwrap_or(0));
         profile.largest_lag = profile.largest_lag.max(lag);
@@ -190,16 +194,19 @@ impl Completion {
         let has_committed = sample.committed > best.committed;
         if has_committed {
             profile.commit_interval = profile.commit_interval.max(now - self.committed_at);
-            (best.committed, self.committed_at) = (sample.committed, now);
+            best.committed = sample.committed;
+            self.committed_at = now;
         }
         let lacks_less = sample.missing.unwrap_or(u64::MAX) < best.missing.unwrap_or(u64::MAX);
         if lacks_less {
             best.missing = sample.missing;
         }
         if has_committed || lacks_less || sample.fetched > best.fetched || sample.fed > best.fed {
-            (best.fetched, best.fed, best.rereads) =
-                (best.fetched.max(sample.fetched), sample.fed, sample.rereads);
-            (self.progress_at, self.active_at) = (now, now);
+            best.fetched = best.fetched.max(sample.fetched);
+            best.fed = sample.fed;
+            best.rereads = sample.rereads;
+            self.progress_at = now;
+            self.active_at = now;
         }
     }
 }

@@ -41,8 +41,8 @@ pub(crate) struct SourceDifference {
 
 impl SourceDifference {
     pub(crate) fn new(source: Source, expected: &Items, actual: &Items) -> Self {
-        let (missing, (duplicates, unexpected)) =
-            (expected.without(actual), actual.without(expected).split_by(expected));
+        let missing = expected.without(actual);
+        let (duplicates, unexpected) = actual.without(expected).split_by(expected);
         Self {
             source,
             expected: expected.total(),
@@ -73,7 +73,9 @@ impl SourceDifference {
 
     pub(crate) fn facts(&self) -> Vec<Fact> {
         let mut facts = Vec::new();
-        let (source, expected, lost) = (|| self.source.clone(), self.expected, self.lost());
+        let source = || self.source.clone();
+        let expected = self.expected;
+        let lost = self.lost();
         if !lost.is_empty() {
             facts.push(Fact::Missing { source: source(), items: lost.excerpt(), expected });
         }

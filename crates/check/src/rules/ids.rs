@@ -191,7 +191,8 @@ impl InputLines {
     /// of their own.
     pub(crate) fn tracer(&self, expected: &Items) -> Tracer {
         let results: Vec<_> = expected.iter().map(|(item, _)| item.parts()).collect();
-        let (mut strong, mut weak) = (Vec::new(), Vec::new());
+        let mut strong = Vec::new();
+        let mut weak = Vec::new();
         for ids in &self.unique_fields {
             let paths = results.first().into_iter().flat_map(BTreeMap::keys).cloned().map(Some);
             for path in paths.chain(ids.are_long.then_some(None)) {
@@ -267,7 +268,9 @@ impl InputIds {
     /// Returns the ids that occur as whole words. Only the longest id at a position counts:
     /// `order-10-b` does not prove `order-10`.
     pub(super) fn find(&self, text: &str) -> Vec<&str> {
-        let (bytes, mut start, mut found) = (text.as_bytes(), 0, Vec::new());
+        let bytes = text.as_bytes();
+        let mut start = 0;
+        let mut found = Vec::new();
         while start < bytes.len() {
             let mut next = start + 1;
             if is_word_start(&bytes[..start]) {

@@ -43,7 +43,8 @@ impl Judgement {
     /// facts remain true.
     pub(crate) fn overrule(&mut self, other: Self) {
         self.facts.extend(other.facts);
-        (self.verdict, self.advice) = (other.verdict, other.advice);
+        self.verdict = other.verdict;
+        self.advice = other.advice;
     }
 
     pub(crate) fn add(&mut self, verdict: CheckVerdict, fact: Fact) {

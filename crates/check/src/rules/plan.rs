@@ -113,8 +113,8 @@ impl Tail {
     /// or not.
     pub(crate) fn new(output: &RunResult, input_lines: usize) -> Self {
         let is_smaller_than_input = |size: &usize| (1..input_lines).contains(size);
-        let (mut sizes, mut topics) =
-            (vec![output.lines.iter().collect::<BTreeSet<_>>().len()], Vec::new());
+        let mut sizes = vec![output.lines.iter().collect::<BTreeSet<_>>().len()];
+        let mut topics = Vec::new();
         for (name, records) in &output.topics {
             let rows = records
                 .iter()

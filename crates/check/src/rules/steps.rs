@@ -305,7 +305,8 @@ mod tests {
     use super::*;
 
     fn bisect(rounds: Range<usize>, fails: impl Fn(&Range<usize>) -> bool) -> (Option<usize>, u32) {
-        let (mut bisection, mut runs) = (Bisection::new(rounds), 0);
+        let mut bisection = Bisection::new(rounds);
+        let mut runs = 0;
         while let Some(trial) = bisection.next_trial() {
             let has_failed = fails(&trial);
             bisection.record(trial, has_failed);

@@ -82,7 +82,8 @@ impl RunHistory {
         let deliveries =
             reads.deliveries.iter().filter(|(_, offsets)| offsets.contains(&place.offset));
         let delivered_at: Vec<u64> = deliveries.map(|(at, _)| *at).collect();
-        let (first, last) = (delivered_at.first().copied(), delivered_at.last().copied());
+        let first = delivered_at.first().copied();
+        let last = delivered_at.last().copied();
         // A commit before the last delivery has not lasted. It may have been a part of a
         // transaction that was aborted.
         let commit =

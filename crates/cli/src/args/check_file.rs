@@ -292,8 +292,8 @@ mod tests {
             --timeout 10s --jobs 2 --container --schema-registry 8081 --junit tests/check.xml";
         let matches = parser().try_get_matches_from(same.split_whitespace()).unwrap();
         let mut expected = CheckCommand::from_arg_matches(&matches).unwrap().args;
-        (expected.command, expected.is_shell_command) =
-            (vec!["python service.py".to_owned()], true);
+        expected.command = vec!["python service.py".to_owned()];
+        expected.is_shell_command = true;
         expected.working_dir = Some("tests".into());
         assert_eq!(
             format!("{:?}", billing.args),

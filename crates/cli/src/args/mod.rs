@@ -225,7 +225,8 @@ impl Global {
 
     /// Acts as if the command line had `-b list`.
     pub(crate) fn set_bootstrap(&mut self, list: String) {
-        (self.bootstrap, self.is_bootstrap_explicit) = (Some(list), true);
+        self.bootstrap = Some(list);
+        self.is_bootstrap_explicit = true;
     }
 
     /// Reads the file of `-F`. Without it, a command for the secured cluster of the data directory

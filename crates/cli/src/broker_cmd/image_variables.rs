@@ -96,7 +96,8 @@ impl ImageVariables {
     /// # Errors
     /// A value has a malformed escape, or a variable belongs to Bitnami's own setup of TLS.
     pub(super) fn settings(&self) -> anyhow::Result<Vec<Property>> {
-        let (mut settings, mut of_bitnami) = (Vec::new(), Vec::new());
+        let mut settings = Vec::new();
+        let mut of_bitnami = Vec::new();
         for (name, value) in &self.0 {
             let (name, settings) =
                 match (name.strip_prefix(BITNAMI_PREFIX), name.strip_prefix("KAFKA_")) {
@@ -144,8 +145,8 @@ impl ImageVariables {
         };
         let mut users = Vec::new();
         for (prefix, hash) in USER_VARIABLES {
-            let (names, passwords) =
-                (list(format!("{prefix}_USERS")), list(format!("{prefix}_PASSWORDS")));
+            let names = list(format!("{prefix}_USERS"));
+            let passwords = list(format!("{prefix}_PASSWORDS"));
             ensure!(
                 names.len() == passwords.len(),
                 "{prefix}_USERS has {} entries and {prefix}_PASSWORDS has {}: give each user one \

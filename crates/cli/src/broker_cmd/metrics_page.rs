@@ -75,8 +75,8 @@ impl MetricsPage {
     pub(super) async fn serve_until(&self, stop: &Stop, snapshot: impl AsyncFn() -> Metrics) {
         let Some(listener) = &self.listener else { return stop.asked(1).await };
         let (ask, mut asked) = mpsc::channel(1);
-        let (mut connections, mut oldest_first) =
-            (JoinSet::new(), VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new());
+        let mut connections = JoinSet::new();
+        let mut oldest_first = VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new();
         let access = ScrapeAccess {
             is_private: listener.local_addr().is_ok_and(|address| address.ip().is_loopback()),
             token: env::var("MILENA_METRICS_TOKEN").ok().filter(|token| !token.is_empty()),

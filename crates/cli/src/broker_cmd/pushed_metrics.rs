@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn closed_client_keeps_only_its_totals_for_a_while() {
-        let (mut pushed, now) = (PushedMetrics::default(), Instant::now());
+        let mut pushed = PushedMetrics::default();
+        let now = Instant::now();
         for (lifetime, lag) in [(Some(10 * CLOSED_LIFETIME), Some(1.0)), (None, None)] {
             pushed.replace(Uuid::ZERO, lag_and_total("t"), lifetime, now);
             assert_eq!(
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn pushes_beyond_the_memory_are_dropped_and_counted() {
-        let (mut pushed, now) = (PushedMetrics::default(), Instant::now());
+        let mut pushed = PushedMetrics::default();
+        let now = Instant::now();
         let metrics = lag_and_total(&"t".repeat(3 << 20));
         (0..12).for_each(|id| pushed.replace(Uuid([id; 16]), metrics.clone(), None, now));
         assert_eq!(pushed.snapshot(now).get("dropped-push-total"), Some(2.0));

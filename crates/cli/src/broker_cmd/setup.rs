@@ -78,15 +78,18 @@ impl BrokerSetup {
             advertise: args.advertise.clone(),
         };
         let mut listener = ListenerConfig::loopback(0);
-        (listener.bind, listener.advertised_host) = (first, addresses.advertised_host.clone());
+        listener.bind = first;
+        listener.advertised_host = addresses.advertised_host.clone();
         let mut config = BrokerConfig::new(&global.data);
-        (config.listeners, config.fsync) = (vec![listener], args.fsync);
+        config.listeners = vec![listener];
+        config.fsync = args.fsync;
         if let Some(image) = &image {
             config.cluster_id = image.cluster_id();
             config.scram_users = image.users().map_err(invalid)?;
         }
 
-        let (mut settings, mut ignored) = (Vec::new(), BTreeSet::new());
+        let mut settings = Vec::new();
+        let mut ignored = BTreeSet::new();
         for setting in merged.into_properties() {
             let key = setting.key.clone();
             let is_known = if matches!(&*key, "log.dirs" | "log.dir")
@@ -152,11 +155,14 @@ impl BrokerSetup {
                 self.ignored.insert(key.clone());
             }
         }
-        let (addresses, cluster_id) = (self.addresses.clone(), self.config.cluster_id.clone());
-        let (fsync, users) = (self.config.fsync, self.config.scram_users.clone());
+        let addresses = self.addresses.clone();
+        let cluster_id = self.config.cluster_id.clone();
+        let fsync = self.config.fsync;
+        let users = self.config.scram_users.clone();
         let receiver = self.config.telemetry_receiver.clone();
         Ok(builder.configure(move |config| {
-            (config.fsync, config.cluster_id) = (fsync, cluster_id.clone());
+            config.fsync = fsync;
+            config.cluster_id = cluster_id.clone();
             config.telemetry_receiver.clone_from(&receiver);
             config.scram_users.clone_from(&users);
             // `report_ignored` names them.
@@ -248,7 +254,8 @@ fn read_kafkas_settings(
     let of_file = args.file.as_deref().map(read_file).transpose()?.unwrap_or_default();
     let of_image = image.map(ImageVariables::settings).transpose()?.unwrap_or_default();
     let all: BrokerSettings = of_file.into_iter().chain(of_image).collect();
-    let (mut providers, mut unresolved) = (ConfigProviders::standard(), Vec::new());
+    let mut providers = ConfigProviders::standard();
+    let mut unresolved = Vec::new();
     for setting in all.into_properties() {
         if !providers.set(&setting.key, &setting.value)? {
             unresolved.push(setting);

@@ -155,7 +155,8 @@ impl PartDecoder {
         out: &mut DecodedPart,
     ) -> milena_schemas::Result<()> {
         out.json.clear();
-        (out.schema_id, out.error) = (None, None);
+        out.schema_id = None;
+        out.error = None;
         let Some(bytes) = of_part(self.part, &record.key, &record.value) else { return Ok(()) };
         // Saves the allocation of an error for each plain key. An id is in a header, or after the
         // byte 0.

@@ -162,7 +162,8 @@ impl Member {
         exits_at_end: bool,
     ) -> anyhow::Result<()> {
         let control = consumer.control();
-        let (mut checked_at, mut committed_at) = (Instant::now(), Instant::now());
+        let mut checked_at = Instant::now();
+        let mut committed_at = Instant::now();
         while !printer.is_done() {
             let polled = self.poll(consumer).await;
             // The partitions would start at auto.offset.reset instead, and a commit would keep that

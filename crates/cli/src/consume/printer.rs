@@ -69,7 +69,8 @@ impl<'a> Printer<'a> {
         end: i64,
         mut on_written: impl FnMut(i64),
     ) -> anyhow::Result<()> {
-        let (mut next_offset, mut is_open) = (records.next_offset, true);
+        let mut next_offset = records.next_offset;
+        let mut is_open = true;
         for record in records {
             let record = record?;
             if record.offset >= end || self.is_done() || !is_open {
@@ -92,7 +93,8 @@ impl<'a> Printer<'a> {
             &records[..records.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX))];
         let registry_timeout =
             self.decoder().map(|decoder| decoder.registry_timeout).unwrap_or_default();
-        let (mut accepted, mut is_open) = (0, true);
+        let mut accepted = 0;
+        let mut is_open = true;
         for (index, record) in wanted.iter().enumerate() {
             let before_wait = || {
                 wanted[accepted..index].iter().for_each(ShareRecord::accept);

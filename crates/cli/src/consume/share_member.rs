@@ -108,7 +108,8 @@ impl ShareMember<'_> {
     ) -> anyhow::Result<()> {
         let ends = if self.args.exits_at_end() { Some(self.end_offsets().await?) } else { None };
         self.prepare_start().await?;
-        let (mut checked_at, mut printed_at) = (Instant::now(), Instant::now());
+        let mut checked_at = Instant::now();
+        let mut printed_at = Instant::now();
         while !printer.is_done() {
             if checked_at.elapsed() >= CHECK_INTERVAL {
                 consumer.commit().await.or_else(tolerate)?;

@@ -27,7 +27,8 @@ impl<R: AsyncRead + Unpin> LineReader<R> {
     pub(super) async fn next(&mut self) -> io::Result<Option<InputLine>> {
         loop {
             let buffer = self.input.fill_buf().await?;
-            let (is_at_end, line_break) = (buffer.is_empty(), memchr::memchr(b'\n', buffer));
+            let is_at_end = buffer.is_empty();
+            let line_break = memchr::memchr(b'\n', buffer);
             let length = line_break.unwrap_or(buffer.len());
             self.line
                 .extend_from_slice(&buffer[..length.min(self.max_bytes + 1 - self.line.len())]);

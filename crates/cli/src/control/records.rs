@@ -17,7 +17,8 @@ pub(super) async fn produce(
     let count = cluster
         .partition_count(topic)
         .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
-    let (mut batches, mut places) = (BTreeMap::<i32, Vec<NewRecord>>::new(), Vec::new());
+    let mut batches = BTreeMap::<i32, Vec<NewRecord>>::new();
+    let mut places = Vec::new();
     for (record, in_turn) in records.into_iter().zip((0..count).cycle()) {
         let of_key = |key: &Base64| partition_for_key(&key.0, count.try_into().unwrap_or(1));
         let partition =

@@ -46,7 +46,8 @@ impl Drop for ControlServer {
 }
 
 async fn accept(listener: TcpListener, port: ControlPort, executor: Arc<Executor>) {
-    let (mut logins, mut sessions) = (JoinSet::<io::Result<TcpStream>>::new(), JoinSet::new());
+    let mut logins = JoinSet::<io::Result<TcpStream>>::new();
+    let mut sessions = JoinSet::new();
     let mut strangers = VecDeque::<AbortHandle>::new();
     loop {
         tokio::select! {

@@ -67,7 +67,8 @@ pub(super) async fn serve(
     output.write_all(first_line.as_bytes()).await?;
     let (updates, mut updated) = mpsc::channel(1);
     let mut session = Session { executor, tasks: JoinSet::new(), running: HashMap::new(), updates };
-    let (mut lines, mut is_open) = (LineReader::new(input, MAX_LINE_BYTES), true);
+    let mut lines = LineReader::new(input, MAX_LINE_BYTES);
+    let mut is_open = true;
     while is_open || !session.tasks.is_empty() {
         let response = tokio::select! {
             // Send updates first, so that `cancelled` is the last line of a watch.
@@ -102,7 +103,8 @@ impl Session {
             Ok(request) => request,
             Err((id, error)) => return Some(response_line(&id, Err(error))),
         };
-        let (is_wait, is_scenario) = (command.is_wait(), matches!(command, Command::Play { .. }));
+        let is_wait = command.is_wait();
+        let is_scenario = matches!(command, Command::Play { .. });
         let executor = Arc::clone(&self.executor);
         let mut work: Work = match command {
             _ if for_ms.is_some() && !command.is_fault() => {
@@ -176,14 +178,16 @@ async fn watch(
     id: Value,
     updates: mpsc::Sender<String>,
 ) -> ControlResult {
-    let (mut reported, mut due_at) = (None, Instant::now());
+    let mut reported = None;
+    let mut due_at = Instant::now();
     loop {
         let fingerprint = Some(executor.fingerprint(&topic)?);
         if fingerprint != reported || Instant::now() >= due_at {
             let line = response_line(&id, Ok(json!(executor.snapshot(&topic)?)));
             // This cannot fail, because the receiver outlives all tasks of its session.
             let _ = updates.send(line).await;
-            (reported, due_at) = (fingerprint, Instant::now() + REPORT_INTERVAL);
+            reported = fingerprint;
+            due_at = Instant::now() + REPORT_INTERVAL;
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }

@@ -48,7 +48,8 @@ fn copy_in_thread(
     name: &str,
     copy: fn(&Handle, DuplexStream) -> io::Result<()>,
 ) -> io::Result<(DuplexStream, oneshot::Receiver<()>)> {
-    let ((near, far), (running, ended)) = (duplex(BUFFER_BYTES), oneshot::channel());
+    let (near, far) = duplex(BUFFER_BYTES);
+    let (running, ended) = oneshot::channel();
     let runtime = Handle::current();
     thread::Builder::new().name(name.to_owned()).spawn(move || {
         // The session sees each error as the end of its pipe.
@@ -71,7 +72,8 @@ fn read_stdin(runtime: &Handle, mut pipe: DuplexStream) -> io::Result<()> {
 }
 
 fn write_stdout(runtime: &Handle, mut pipe: DuplexStream) -> io::Result<()> {
-    let (mut buffer, mut out) = (vec![0; BUFFER_BYTES], output::stdout());
+    let mut buffer = vec![0; BUFFER_BYTES];
+    let mut out = output::stdout();
     loop {
         let length = runtime.block_on(pipe.read(&mut buffer))?;
         if length == 0 {

@@ -116,7 +116,8 @@ async fn watch(
 ) -> anyhow::Result<Outcome> {
     let clear = if !is_json && io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
     let gap = if is_json { "" } else { "\n" };
-    let (mut out, mut last_printed) = (Sink::stdout(), None);
+    let mut out = Sink::stdout();
+    let mut last_printed = None;
     loop {
         let current = match DescribedGroups::collect(admin, names).await {
             Ok(snapshot) => (render(&snapshot, detail, is_json), snapshot.errors),

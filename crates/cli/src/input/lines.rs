@@ -158,7 +158,8 @@ mod tests {
 
     fn lines_of(input: impl Read) -> Vec<(u64, Vec<u8>)> {
         let mut reader = ChunkReader::new(input);
-        let (mut found, mut buffer) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut buffer = Vec::new();
         while let Some(chunk) = reader.next_chunk(buffer).unwrap() {
             found.extend(chunk.lines().map(|(number, line)| (number, line.to_vec())));
             buffer = chunk.into_buffer();

@@ -96,8 +96,8 @@ impl Format {
         record: &ConsumerRecord,
         decoded: &DecodedRecord,
     ) -> io::Result<()> {
-        let (key, value) =
-            (decoded.key.or(record.key.as_deref()), decoded.value.or(record.value.as_deref()));
+        let key = decoded.key.or(record.key.as_deref());
+        let value = decoded.value.or(record.value.as_deref());
         for part in &self.parts {
             match part {
                 // The user may have put colours into the format.

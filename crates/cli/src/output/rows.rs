@@ -34,7 +34,8 @@ fn cell(value: &Value) -> String {
 
 /// Prints the errors of a call. Returns the other items, and whether the command has failed.
 pub(crate) fn successes<K, T>(results: milena::admin::PerItem<K, T>) -> (Vec<(K, T)>, Outcome) {
-    let (mut items, mut outcome) = (Vec::new(), Outcome::Done);
+    let mut items = Vec::new();
+    let mut outcome = Outcome::Done;
     for (key, result) in results {
         match result {
             Ok(value) => items.push((key, value)),

@@ -55,7 +55,8 @@ impl RecordEncoder {
         &'a mut self,
         record: &'a LineRecord<'_>,
     ) -> Result<KeyAndValue<'a>, LineError> {
-        let (mut key, mut value) = (record.key.as_deref(), record.value.as_deref());
+        let mut key = record.key.as_deref();
+        let mut value = record.value.as_deref();
         if let (Some(encoder), Some(text)) = (&self.key, key) {
             encode_key(encoder, text, &mut self.quoted_key, &mut self.key_bytes)
                 .map_err(|error| LineError::DoesNotFit { what: "key", error })?;
@@ -108,8 +109,9 @@ async fn encoder(
         return Ok(None);
     }
     let name = of_part(part, "key", "value");
-    let (named_subject, version, message) =
-        (args.subjects.subject(part), args.subjects.version(part), args.schemas.message(part));
+    let named_subject = args.subjects.subject(part);
+    let version = args.subjects.version(part);
+    let message = args.schemas.message(part);
     let local = args.schemas.file(part).map(|file| args.schemas.includes.read(file)).transpose()?;
     let Some(registry) = registry else {
         if named_subject.is_some() || version.is_some() || message.is_some() && local.is_none() {

@@ -87,8 +87,8 @@ async fn send(
     input_end: InputEnd,
     stop: Stop,
 ) -> anyhow::Result<End> {
-    let (pipeline, settings) =
-        (Pipeline::new(args, encoder, Progress::new(&source), stop.clone()), args.settings());
+    let pipeline = Pipeline::new(args, encoder, Progress::new(&source), stop.clone());
+    let settings = args.settings();
     let Some(id) = client::transactional_id(cluster, &settings) else {
         let producer = client::producer(cluster, &[], &settings)?;
         cluster.announce();

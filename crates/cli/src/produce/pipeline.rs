@@ -181,7 +181,8 @@ impl<'a> Pipeline<'a> {
         input: &mut LineInput,
         limits: LineLimits,
     ) -> Result<u64, StopReason> {
-        let (mut sent, mut due) = (0, None);
+        let mut sent = 0;
+        let mut due = None;
         while let Some((chunk, skipped)) = self.next_chunk(to, input, due).await? {
             for (index, (number, line)) in chunk.lines().enumerate().skip(skipped) {
                 if self.pace.is_some() {
@@ -365,8 +366,8 @@ impl<'a> Pipeline<'a> {
         if let Some(warning) = self.totals.take_warning(Instant::now()) {
             self.progress.say(&warning);
         }
-        let (acknowledged, failed) =
-            (self.totals.records_acknowledged(), self.totals.records_failed());
+        let acknowledged = self.totals.records_acknowledged();
+        let failed = self.totals.records_failed();
         self.progress.show(self.bytes_read, acknowledged, self.outstanding.len(), failed);
     }
 

@@ -54,7 +54,8 @@ impl Progress {
         self.bar.set_position(bytes_read);
         let failures =
             if failed > 0 { format!(", {} failed", count(failed)) } else { String::new() };
-        let (acknowledged, outstanding) = (count(acknowledged), count(outstanding as u64));
+        let acknowledged = count(acknowledged);
+        let outstanding = count(outstanding as u64);
         self.bar
             .set_message(format!("{acknowledged} acknowledged, {outstanding} in flight{failures}"));
     }

@@ -135,7 +135,8 @@ impl Totals {
         }
         if let Some(latencies) = &self.latencies {
             let at = |quantile| Duration::from_micros(latencies.value_at_quantile(quantile));
-            let (p50, p99) = (milliseconds(at(0.5)), milliseconds(at(0.99)));
+            let p50 = milliseconds(at(0.5));
+            let p99 = milliseconds(at(0.99));
             text.push_str(&format!("from send to acknowledgement: p50 {p50}, p99 {p99}\n"));
         }
         let rows = self.partitions.iter().map(|(partition, offsets)| {
@@ -181,7 +182,8 @@ mod tests {
 
     #[test]
     fn new_failures_get_one_delayed_warning() {
-        let (mut totals, started_at) = (Totals::new(), Instant::now());
+        let mut totals = Totals::new();
+        let started_at = Instant::now();
         totals.failed(1, "too large");
         totals.failed(2, "too large");
         assert_eq!(totals.take_warning(started_at), None);

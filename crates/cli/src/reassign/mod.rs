@@ -79,8 +79,9 @@ async fn follow(admin: &Admin, moves: &Moves, is_json: bool) -> anyhow::Result<O
     loop {
         let mut running = moves_in_progress(admin).await?;
         running.retain(|at, _| moves.contains_key(at));
-        let (total, done, left) =
-            (moves.len(), moves.len() - running.len(), bytes_left(admin, &running).await?);
+        let total = moves.len();
+        let done = moves.len() - running.len();
+        let left = bytes_left(admin, &running).await?;
         if printed.replace((done, left)) != Some((done, left)) {
             match is_json {
                 true => {

@@ -148,7 +148,8 @@ async fn report_created(admin: &Admin, name: &str, created: &CreatedTopic) -> an
     let plural = |count: i32| if count == 1 { "" } else { "s" };
     let size = match (created.partitions, created.replication_factor) {
         (Some(partitions), Some(replicas)) => {
-            let (many, copies) = (plural(partitions), plural(replicas.into()));
+            let many = plural(partitions);
+            let copies = plural(replicas.into());
             format!(": {partitions} partition{many} of {replicas} replica{copies}")
         }
         _ => String::new(),
@@ -289,14 +290,20 @@ mod tests {
     #[test]
     fn description_shows_leaders_and_changed_settings() {
         let mut online = PartitionDescription::default();
-        (online.leader, online.leader_epoch) = (Some(1), 4);
-        (online.replicas, online.isr) = (vec![1, 2, 3], vec![1, 3]);
+        online.leader = Some(1);
+        online.leader_epoch = 4;
+        online.replicas = vec![1, 2, 3];
+        online.isr = vec![1, 3];
         let mut offline = online.clone();
-        (offline.partition, offline.leader, offline.offline_replicas) = (1, None, vec![2]);
+        offline.partition = 1;
+        offline.leader = None;
+        offline.offline_replicas = vec![2];
         let mut topic = TopicDescription::default();
-        (topic.name, topic.partitions) = ("quakes".to_owned(), vec![online, offline]);
+        topic.name = "quakes".to_owned();
+        topic.partitions = vec![online, offline];
         let mut config = ConfigEntry::default();
-        (config.name, config.value) = ("retention.ms".to_owned(), Some("1000".to_owned()));
+        config.name = "retention.ms".to_owned();
+        config.value = Some("1000".to_owned());
         assert_eq!(
             description(&topic, Some(&[config])),
             "topic quakes, id AAAAAAAAAAAAAAAAAAAAAA\nPARTITION  LEADER  EPOCH  REPLICAS  IN \

@@ -128,7 +128,9 @@ async fn count_records(
 pub(super) async fn empty(admin: &Admin, args: &EmptyArgs) -> anyhow::Result<Outcome> {
     let partitions = select_partitions(admin, &args.selectors.all()).await?;
     let request = admin.delete_records(partitions.into_iter().map(|at| (at, HIGH_WATERMARK)));
-    let (mut emptied, mut refused, mut outcome) = (Vec::new(), Vec::new(), Outcome::Done);
+    let mut emptied = Vec::new();
+    let mut refused = Vec::new();
+    let mut outcome = Outcome::Done;
     for (at, deleted) in request.await.context("cannot delete records")? {
         match deleted {
             Ok(_) => emptied.push(at),

@@ -127,7 +127,8 @@ fn quorum_features_and_log_dirs_describe_the_broker() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hanging_transaction_is_found_and_aborted() -> anyhow::Result<()> {
-    let (sandbox, cluster) = (Sandbox::new(), EmbeddedCluster::builder().brokers(1).start().await?);
+    let sandbox = Sandbox::new();
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     let run = |command: &str| {
         rows(&sandbox, &format!("-b {} transactions {command}", cluster.bootstrap()))
     };

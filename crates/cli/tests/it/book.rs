@@ -51,7 +51,9 @@ pub(crate) fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
 /// Splits shell code into commands, and those into words without their quotes. Variables are not
 /// expanded.
 fn commands(code: &str) -> Vec<Vec<String>> {
-    let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), None::<String>);
+    let mut commands = Vec::new();
+    let mut words = Vec::new();
+    let mut word = None::<String>;
     let code = code.replace("\\\n", " ").replace(" 2>", " >") + "\n";
     let mut characters = code.chars();
     while let Some(character) = characters.next() {
@@ -123,7 +125,8 @@ fn mistake(sandbox: &Sandbox, words: &[String], is_fragment: bool) -> Option<Str
 
 #[test]
 fn shell_blocks_run() {
-    let (mut scripts, mut failures) = (0, Vec::new());
+    let mut scripts = 0;
+    let mut failures = Vec::new();
     for (name, text) in chapters() {
         let script: String =
             blocks(&text).filter(|(marker, _)| *marker == "sh").map(|(_, code)| code).collect();
@@ -169,7 +172,8 @@ fn commands_name_only_options_examples_and_files_that_exist() {
     }
     let count = found.iter().filter(|(_, words, _)| milena_arguments(words).is_some()).count();
     assert!(count >= 100, "found only {count} commands");
-    let (sandbox, mut failures) = (Sandbox::new(), Vec::new());
+    let sandbox = Sandbox::new();
+    let mut failures = Vec::new();
     for (name, words, is_fragment) in found {
         if let Some(mistake) = mistake(&sandbox, &words, is_fragment) {
             failures.push(format!("{name}: {}: {mistake}", words.join(" ")));

@@ -180,7 +180,8 @@ fn metrics_09_page_has_the_metrics_of_all_brokers() {
         let sandbox = Sandbox::new();
         let mut broker =
             sandbox.start(&[&["broker", "--port", "0", "--metrics", "0"], more].concat());
-        let (announcement, bootstrap) = (broker.first_error(), broker.first_line());
+        let announcement = broker.first_error();
+        let bootstrap = broker.first_line();
         sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\nb\n").ok();
         let connect =
             || std::net::TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();

@@ -193,8 +193,8 @@ fn impossible_cluster_commands_name_the_reason() {
     assert_eq!(second.status.code(), Some(1));
     assert!(second.stderr.contains("in use"), "{}", second.stderr);
     // Simulate a program with embedded brokers.
-    let (pointer, elsewhere) =
-        (sandbox.data().join("milena.control"), sandbox.data().join("elsewhere"));
+    let pointer = sandbox.data().join("milena.control");
+    let elsewhere = sandbox.data().join("elsewhere");
     std::fs::rename(&pointer, &elsewhere).unwrap();
     assert!(error(&["status"]).contains("has no control port"), "{}", error(&["status"]));
     std::fs::rename(&elsewhere, &pointer).unwrap();
@@ -212,7 +212,8 @@ fn impossible_cluster_commands_name_the_reason() {
 
 #[test]
 fn command_waits_for_brokers_that_start() {
-    let (running, starting) = (Sandbox::new(), Sandbox::new());
+    let running = Sandbox::new();
+    let starting = Sandbox::new();
     let _cluster = running.cluster();
     // Brokers that start have locked their directory, but have no port yet.
     std::fs::create_dir_all(starting.data()).unwrap();

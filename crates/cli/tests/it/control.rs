@@ -25,7 +25,8 @@ struct StdioCluster {
 impl StdioCluster {
     fn start(sandbox: &Sandbox, options: &str) -> Self {
         let mut process = sandbox.start(&words(&format!("broker --stdio {options}")));
-        let (input, mut output) = (Some(process.stdin()), Box::new(process.lines()));
+        let input = Some(process.stdin());
+        let mut output = Box::new(process.lines());
         let hello = serde_json::from_str(&output.next().unwrap()).unwrap();
         Self { process, input, output, hello, unread: Vec::new() }
     }
@@ -140,7 +141,8 @@ fn control_01_examples_of_the_book_run() {
     let options = "--memory --brokers 3 -X broker.session.timeout.ms=20000 -X \
         group.initial.rebalance.delay.ms=0";
     let mut cluster = StdioCluster::start(&sandbox, options);
-    let (mut consumer, mut compared) = (None, 0);
+    let mut consumer = None;
+    let mut compared = 0;
     for line in page.replace("\n  ", "").lines() {
         if let Some(request) = line.strip_prefix("→ ") {
             if request.contains("wait-for-group") {
@@ -282,7 +284,8 @@ fn control_06_handle_ends_only_its_fault() {
     let mut cluster = StdioCluster::start(&sandbox, "--brokers 3 --topic t");
     let delay = |ms| json!({ "command": "delay", "broker": 2, "ms": ms });
     let end = |begun: &Value| json!({ "command": "end", "fault": begun["fault"] });
-    let (first, second) = (cluster.ok(&delay(1)), cluster.ok(&delay(2)));
+    let first = cluster.ok(&delay(1));
+    let second = cluster.ok(&delay(2));
     cluster.ok(&end(&first));
     cluster.ok(&end(&first));
     assert_eq!(cluster.broker(2)["faults"], json!(["delayed by 2ms"]));
@@ -334,7 +337,8 @@ fn control_07_first_line_has_the_logins() {
         sandbox
             .run(&words(&command).into_iter().map(str::to_owned).chain(options).collect::<Vec<_>>())
     };
-    let (client, admin) = (&cluster.hello["client"], &cluster.hello["admin"]);
+    let client = &cluster.hello["client"];
+    let admin = &cluster.hello["admin"];
     for spelling in ["java", "librdkafka"] {
         assert!(run("topics list", &client[spelling]).ok().contains('t'));
         assert!(

@@ -42,7 +42,8 @@ struct Recipe {
 
 impl Recipe {
     fn new() -> Self {
-        let (source, target) = (Sandbox::new(), Sandbox::new());
+        let source = Sandbox::new();
+        let target = Sandbox::new();
         let brokers = [source.broker("0"), target.broker("0")];
         source.ok(&words(
             "topics create -t orders -p 3 -c retention.ms=-1 -c max.message.bytes=3000000",
@@ -110,7 +111,8 @@ fn command_04_recipe_copies_only_committed_records_and_numbers_them_again() {
 
 #[test]
 fn command_04_second_run_of_the_pipe_copies_the_records_again() {
-    let (recipe, script) = (Recipe::new(), Recipe::script());
+    let recipe = Recipe::new();
+    let script = Recipe::script();
     recipe.run(&script).ok();
     recipe.run(script.lines().last().unwrap()).ok();
     assert_eq!(recipe.copied(0, "%T,"), "1517363399000,0,1517363399000,0,");

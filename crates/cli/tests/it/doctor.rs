@@ -69,7 +69,8 @@ fn doctor_starts_no_broker_and_refuses_invalid_settings() {
 #[test]
 fn command_that_cannot_connect_points_to_the_doctor() {
     let sandbox = Sandbox::new();
-    let ((_socket, refusing), (_broker, plain)) = (refusing_port(), sandbox.broker("0"));
+    let (_socket, refusing) = refusing_port();
+    let (_broker, plain) = sandbox.broker("0");
     let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X \
         sasl.password=b";
     for line in [

@@ -61,7 +61,8 @@ fn consumer_83_closed_output_still_commits_the_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_83_member_without_its_start_fails() -> anyhow::Result<()> {
-    let (sandbox, cluster) = (Sandbox::new(), EmbeddedCluster::builder().brokers(1).start().await?);
+    let sandbox = Sandbox::new();
+    let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
     let loading = InterceptAction::error(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     let _guard = cluster.intercept(Intercept::on(ApiKey::OffsetFetch), loading)?;
@@ -205,7 +206,8 @@ fn lag_marks_partitions_without_a_commit() {
 async fn lag_shows_deleted_records_and_commits_beyond_the_end() -> milena::Result<()> {
     let sandbox = with_ten_records();
     let (_broker, bootstrap) = sandbox.broker("0");
-    let (admin, partition) = (milena::Admin::new(bootstrap)?, milena::TopicPartition::new("t", 0));
+    let admin = milena::Admin::new(bootstrap)?;
+    let partition = milena::TopicPartition::new("t", 0);
     admin.alter_group_offsets("ahead", [(partition.clone(), 500)]).await?.all()?;
     admin.alter_group_offsets("late", [(partition.clone(), 1)]).await?.all()?;
     admin.delete_records([(partition, 7)]).await?.all()?;

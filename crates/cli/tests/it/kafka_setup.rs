@@ -73,7 +73,8 @@ fn cluster_06_kafkas_sample_file_starts_a_broker() {
             .with_file_name("kraft-combined-logs");
         let mut broker = sandbox
             .start(&words(&format!("broker server.properties --port 0 --host 127.0.0.1{more}")));
-        let (log, bootstrap) = (broker.error_lines(), broker.first_line());
+        let log = broker.error_lines();
+        let bootstrap = broker.first_line();
         assert_eq!(bootstrap.matches("localhost:").count(), brokers, "{bootstrap}");
         assert_serves(&sandbox, &bootstrap);
         let listeners = list(&sandbox, &bootstrap, "listeners");
@@ -110,7 +111,8 @@ fn cluster_06_variables_of_kafkas_example_start_a_broker() {
     // Only other containers know the host `broker`, so this client sends a Metadata 0 for all
     // topics itself.
     let port: u16 = of_containers.strip_prefix("PLAINTEXT://broker:").unwrap().parse().unwrap();
-    let (mut stream, mut start) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), [0; 24]);
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut start = [0; 24];
     std::io::Write::write_all(&mut stream, b"\0\0\0\x0e\0\x03\0\0\0\0\0\x01\0\0\0\0\0\0").unwrap();
     std::io::Read::read_exact(&mut stream, &mut start).unwrap();
     assert!(start.ends_with(b"broker"), "{start:?}");
@@ -154,7 +156,8 @@ fn unknown_setting_of_a_file_is_named_but_a_stray_line_is_not() {
     );
     let mut broker =
         sandbox.start(&words("broker server.properties --port 0 --memory -X num.partitions=2"));
-    let (mut log, bootstrap) = (broker.error_lines(), broker.first_line());
+    let mut log = broker.error_lines();
+    let bootstrap = broker.first_line();
     assert!(sandbox.ok(&["metadata", "--json", "-b", &bootstrap]).contains("\"id\":7"));
     broker.signal(Signal::TERM);
     broker.finish().ok();
@@ -224,7 +227,8 @@ fn security_57_users_of_a_jaas_file_and_of_bitnami_can_log_in() {
         );
         let create =
             |password| sandbox.run(&words(&format!("topics create t {login}{password}"))).stderr;
-        let (of_wrong, of_right) = (create("wrong"), create("right"));
+        let of_wrong = create("wrong");
+        let of_right = create("right");
         assert!(of_wrong.contains("SASL_AUTHENTICATION_FAILED"), "{of_wrong}");
         assert!(of_right.contains("AUTHORIZATION_FAILED"), "no ACL allows it: {of_right}");
     }

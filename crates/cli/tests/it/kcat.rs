@@ -37,8 +37,8 @@ fn formats_match_kcat() {
         let theirs =
             kcat(&bootstrap, &["-C", "-t", "t", "-e", "-o", "beginning", "-f", format], b"");
         let ours = sandbox.run(&["consume", "-b", &bootstrap, "-t", "t", "-e", "-f", format]);
-        let (ours, theirs) =
-            (String::from_utf8_lossy(&ours.stdout), String::from_utf8_lossy(&theirs.stdout));
+        let ours = String::from_utf8_lossy(&ours.stdout);
+        let theirs = String::from_utf8_lossy(&theirs.stdout);
         assert_eq!(ours, theirs, "{format}");
     }
 }

@@ -15,7 +15,9 @@ fn by_key(consumed: &str) -> BTreeMap<String, Vec<String>> {
     for line in consumed.lines() {
         let mut fields = line.splitn(3, ' ');
         let mut field = || fields.next().expect("three fields").to_owned();
-        let (partition, key, payload) = (field(), field(), field());
+        let partition = field();
+        let key = field();
+        let payload = field();
         assert_eq!(
             partitions.entry(key.clone()).or_insert_with(|| partition.clone()),
             &partition,

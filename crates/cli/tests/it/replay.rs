@@ -200,7 +200,8 @@ impl Model {
 async fn check_history(seed: u64) -> anyhow::Result<()> {
     let random = &mut SmallRng::seed_from_u64(seed);
     let retention_minutes = [7, 1, 30][seed as usize % 3] * 24 * 60;
-    let (is_old, hides_settings) = (seed.is_multiple_of(2), seed >= 6);
+    let is_old = seed.is_multiple_of(2);
+    let hides_settings = seed >= 6;
     let age =
         Duration::from_mins(if is_old { retention_minutes + 60 } else { retention_minutes - 60 });
     let mut model = Model::start(retention_minutes).await?;

@@ -20,7 +20,8 @@ fn register(address: &str, schema: &str, timeout: Option<Duration>) -> io::Resul
         |limit| TcpStream::connect_timeout(&address, limit),
     )?;
     stream.set_read_timeout(timeout)?;
-    let (body, mut response) = (serde_json::json!({ "schema": schema }).to_string(), String::new());
+    let body = serde_json::json!({ "schema": schema }).to_string();
+    let mut response = String::new();
     let request = format!(
         "POST /subjects/s/versions HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()

@@ -26,7 +26,8 @@ impl Registry {
         let sandbox = with_schema_files();
         let mut broker = sandbox.start(&words("broker --memory --port 0 --schema-registry 0"));
         let mut lines = broker.lines();
-        let (bootstrap, url) = (lines.next().unwrap(), lines.next().unwrap());
+        let bootstrap = lines.next().unwrap();
+        let url = lines.next().unwrap();
         let login = "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info=a:b";
         sandbox.file(
             "p",
@@ -57,9 +58,10 @@ impl Registry {
     /// is not set.
     fn proxy(&self) -> (String, Arc<AtomicBool>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (url, is_up) =
-            (format!("http://{}", listener.local_addr().unwrap()), Arc::<AtomicBool>::default());
-        let (target, flag) = (self.url.replace("http://", ""), Arc::clone(&is_up));
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let is_up = Arc::<AtomicBool>::default();
+        let target = self.url.replace("http://", "");
+        let flag = Arc::clone(&is_up);
         thread::spawn(move || {
             for client in listener.incoming().flatten().filter(|_| flag.load(Ordering::SeqCst)) {
                 let server = TcpStream::connect(&target).unwrap();
@@ -97,7 +99,8 @@ fn objects(lines: &str) -> Vec<Value> {
 
 #[track_caller]
 fn assert_earthquakes(printed: &str, lines: &[String]) {
-    let (printed, written) = (objects(printed), objects(&lines.join("\n")));
+    let printed = objects(printed);
+    let written = objects(&lines.join("\n"));
     assert_eq!(printed.len(), written.len());
     for (printed, written) in printed.iter().zip(written) {
         assert_eq!((&printed["id"], &printed["place"]), (&written["id"], &written["place"]));
@@ -109,7 +112,8 @@ fn assert_earthquakes(printed: &str, lines: &[String]) {
 
 #[test]
 fn all_formats_are_written_read_and_copied() {
-    let (registry, lines) = (Registry::start(), &earthquake_lines()[..100]);
+    let registry = Registry::start();
+    let lines = &earthquake_lines()[..100];
     for (id, file) in (1..).zip(SCHEMA_FILES) {
         registry.ok(&format!("schemas register {file}-value {file}"));
         registry.run_with(&format!("produce {file} --json-key net -"), lines.join("\n")).ok();
@@ -148,7 +152,8 @@ fn schemas_14_copy_keeps_keys_and_values_wherever_their_ids_are() {
             (json!("\x04"), vec![header, ID], json!({"n": 2})),
         ]
     };
-    let (mut lines, mut expected) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut expected = Vec::new();
     for (key, key_header, key_json) in forms("__key_schema_id") {
         for (value, value_header, value_json) in forms("__value_schema_id") {
             let headers = [&key_header[..], &value_header].concat();
@@ -175,7 +180,8 @@ fn schemas_14_copy_keeps_keys_and_values_wherever_their_ids_are() {
 
 #[test]
 fn local_files_need_no_registry() {
-    let (sandbox, lines) = (with_schema_files(), &earthquake_lines()[..10]);
+    let sandbox = with_schema_files();
+    let lines = &earthquake_lines()[..10];
     for file in SCHEMA_FILES {
         sandbox.run_with(&["produce", "-t", file, "--schema", file], lines.join("\n")).ok();
         assert_earthquakes(&sandbox.ok(&["consume", file, "-e", "--schema", file]), lines);
@@ -308,7 +314,8 @@ fn consumer_waits_until_the_registry_returns() {
             "-F p consume {topic} -c 2 -Z --schema-registry {url} --registry-wait 1h{mode}"
         );
         let mut consumer = registry.sandbox.start(&words(&line));
-        let (mut errors, mut lines) = (consumer.error_lines(), consumer.lines());
+        let mut errors = consumer.error_lines();
+        let mut lines = consumer.lines();
         assert_eq!(lines.next().unwrap(), "NULL");
         is_up.store(false, Ordering::SeqCst);
         registry.run_with(&format!("produce {topic}"), "{\"n\":1}").ok();
@@ -478,7 +485,8 @@ fn commands_find_the_registry_of_their_data_directory() {
     let sandbox = with_schema_files();
     let mut broker = sandbox.start(&words("broker --port 0 --schema-registry 0"));
     let mut lines = broker.lines();
-    let (bootstrap, _url) = (lines.next().unwrap(), lines.next().unwrap());
+    let bootstrap = lines.next().unwrap();
+    let _url = lines.next().unwrap();
     sandbox.run_with(&words("produce t --schema order.avsc"), "{\"n\":1}\n").ok();
     assert!(sandbox.ok(&words("schemas list")).contains("t-value"));
     assert_eq!(sandbox.ok(&words("consume t -e")), "{\"n\":1}\n");

@@ -169,7 +169,8 @@ fn security_32_broker_and_command_print_no_secret() {
         assert!(log.contains(expected), "the log lacks `{expected}`");
     }
     let key = setup.split_once("PRIVATE KEY").unwrap().1.split("\\n").nth(2).unwrap();
-    let (admin, client) = (read(&sandbox, "admin.properties"), read(&sandbox, "client.properties"));
+    let admin = read(&sandbox, "admin.properties");
+    let client = read(&sandbox, "client.properties");
     for secret in [
         "MARKER",
         "77, 65, 82, 75",

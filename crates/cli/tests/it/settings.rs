@@ -11,7 +11,8 @@ use crate::support::{Sandbox, words};
 
 #[test]
 fn one_file_serves_all_commands() {
-    let (server, sandbox) = (Sandbox::new(), Sandbox::new());
+    let server = Sandbox::new();
+    let sandbox = Sandbox::new();
     let (_broker, bootstrap) = server.broker("0");
     sandbox.file("address", bootstrap);
     sandbox.file(
@@ -111,7 +112,8 @@ fn settings_11_errors_of_clients_and_brokers_do_not_repeat_a_secret() {
         );
     }
     names.extend(misplaced(&secret));
-    let (mut errors, mut leaks) = (0, BTreeSet::new());
+    let mut errors = 0;
+    let mut leaks = BTreeSet::new();
     for name in &names {
         for value in misplaced(&format!("{secret}x")) {
             // Without an address no client starts, so valid settings cost no time.
@@ -155,7 +157,8 @@ fn settings_11_errors_of_clients_and_brokers_do_not_repeat_a_secret() {
 
 #[test]
 fn settings_11_errors_of_the_command_do_not_repeat_a_secret() {
-    let (sandbox, secret) = (Sandbox::new(), format!("Pw{:x}", rand::random::<u64>()));
+    let sandbox = Sandbox::new();
+    let secret = format!("Pw{:x}", rand::random::<u64>());
     sandbox.file("joined", format!("bootstrap.servers=a:1\nlinger.ms=5\\\nsasl.password={secret}"));
     sandbox.file("broker", format!("{secret}\nnum.partitions={secret}"));
     for (line, advice) in [

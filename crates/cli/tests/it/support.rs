@@ -152,7 +152,8 @@ impl Sandbox {
         input: impl AsRef<[u8]>,
     ) -> Finished {
         let mut running = self.start(args);
-        let (mut stdin, input) = (running.stdin(), input.as_ref().to_vec());
+        let mut stdin = running.stdin();
+        let input = input.as_ref().to_vec();
         let feeder = thread::spawn(move || {
             // Ignore the error: a command may end before it has read everything.
             let _ = stdin.write_all(&input);

@@ -124,7 +124,7 @@ fn pattern(resource_type: i8, name: String, pattern_type: i8) -> ResourcePattern
 }
 
 fn binding(pattern: ResourcePattern, acl: AclDescription) -> AclBinding {
-    let (operation, permission) =
-        (AclOperation::from_code(acl.operation), AclPermission::from_code(acl.permission_type));
+    let operation = AclOperation::from_code(acl.operation);
+    let permission = AclPermission::from_code(acl.permission_type);
     AclBinding { pattern, principal: acl.principal, host: acl.host, operation, permission }
 }

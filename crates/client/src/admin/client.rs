@@ -58,7 +58,8 @@ impl AdminBuilder {
         let max_frame = config.client.max_response_size;
         let driver =
             driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), channels, max_frame)?;
-        let (timeout, request_timeout) = (config.api_timeout, config.client.request_timeout);
+        let timeout = config.api_timeout;
+        let request_timeout = config.client.request_timeout;
         Ok(Admin(Arc::new(Client { handle, clock, driver, timeout, request_timeout })))
     }
 }

@@ -111,8 +111,8 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             let response = call.ask_any(request).await?;
             Error::check_response(response.error_code, None)?;
-            let (supported, finalized) =
-                (response.supported_features.into_iter(), response.finalized_features.into_iter());
+            let supported = response.supported_features.into_iter();
+            let finalized = response.finalized_features.into_iter();
             Ok(FeatureMetadata {
                 supported: supported
                     .map(|feature| (feature.name, feature.min_version..=feature.max_version))

@@ -364,8 +364,8 @@ async fn list(call: &Call, resource_types: Vec<i8>) -> Result<Vec<ConfigResource
 }
 
 fn entry(config: DescribeConfigsResourceResult) -> ConfigEntry {
-    let (source, is_sensitive) =
-        (ConfigSource::from_code(config.config_source), config.is_sensitive);
+    let source = ConfigSource::from_code(config.config_source);
+    let is_sensitive = config.is_sensitive;
     let synonyms = config.synonyms.into_iter().map(|synonym| ConfigSynonym {
         name: synonym.name,
         value: synonym.value.filter(|_| !is_sensitive),

@@ -166,7 +166,8 @@ impl GroupLag {
         let mut partitions: BTreeMap<_, PartitionLag> = BTreeMap::new();
         for (partition, committed) in offsets.iter().flatten() {
             let lag = partitions.entry(partition.clone()).or_default();
-            (lag.committed, lag.share_lag) = (Some(committed.offset), committed.share_lag);
+            lag.committed = Some(committed.offset);
+            lag.share_lag = committed.share_lag;
         }
         for (index, member) in description.members.iter().enumerate() {
             for partition in &member.assignment {
@@ -187,7 +188,8 @@ impl GroupLag {
                 // partitions. Their records are unread, too.
                 if log.end > 0 || self.partitions.contains_key(partition) {
                     let lag = self.partitions.entry(partition.clone()).or_default();
-                    (lag.start, lag.end) = (log.start, Some(log.end));
+                    lag.start = log.start;
+                    lag.end = Some(log.end);
                 }
             }
         }

@@ -48,7 +48,8 @@ impl Admin {
     ) -> AdminRequest<PerItem<String, GroupProgress>> {
         let groups = names(groups);
         AdminRequest::new(self, async move |call: Call| {
-            let (admin, timeout) = (&call.admin, call.timeout());
+            let admin = &call.admin;
+            let timeout = call.timeout();
             let described = admin.describe_groups(&groups).timeout(timeout).into_future();
             let offsets = admin.list_group_offsets(&groups).timeout(timeout).into_future();
             let both = tokio::try_join!(described, offsets)?;

@@ -90,7 +90,8 @@ impl Admin {
         partitions: impl IntoIterator<Item = TopicPartition>,
         target: ResetTarget,
     ) -> AdminRequest<OffsetResetPlan> {
-        let (group_id, partitions) = (group.to_owned(), partitions.into_iter().collect());
+        let group_id = group.to_owned();
+        let partitions = partitions.into_iter().collect();
         AdminRequest::new(self, move |call| plan(call, group_id, partitions, target))
     }
 }

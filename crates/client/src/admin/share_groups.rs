@@ -171,7 +171,8 @@ fn offsets(
             of_topic(topic.topic_name, topic.partitions, |one| (one.partition_index, one))
         {
             ItemError::check(one.error_code, one.error_message)?;
-            let (leader_epoch, lag) = (known(one.leader_epoch), known(one.lag));
+            let leader_epoch = known(one.leader_epoch);
+            let lag = known(one.lag);
             offsets.extend(known(one.start_offset).map(|start_offset| {
                 (at, SharePartitionOffset { start_offset, leader_epoch, lag })
             }));

@@ -454,7 +454,8 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
 }
 
 async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<DescribedTopics> {
-    let (mut described, mut cursor) = (DescribedTopics::new(), None);
+    let mut described = DescribedTopics::new();
+    let mut cursor = None;
     // Stop when no names are left, because a request without names would ask for all topics.
     while !names.is_empty() {
         let topics = names.iter().cloned().map(|name| TopicRequest { name }).collect();

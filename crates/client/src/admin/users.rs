@@ -198,7 +198,8 @@ async fn alter(call: &Call, alterations: Vec<ScramAlteration>) -> Result<PerItem
 fn to_request(alterations: Vec<ScramAlteration>) -> Result<AlterUserScramCredentialsRequest> {
     let mut request = AlterUserScramCredentialsRequest::default();
     for ScramAlteration { user: name, mechanism, password, iterations } in alterations {
-        let (hash, mechanism) = (mechanism.hash_function(), mechanism.code());
+        let hash = mechanism.hash_function();
+        let mechanism = mechanism.code();
         match password {
             None => request.deletions.push(ScramCredentialDeletion { name, mechanism }),
             Some(password) if password.expose().is_empty() => {

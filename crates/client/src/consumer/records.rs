@@ -145,8 +145,8 @@ impl ConsumerRecord {
         parse: impl FnOnce(&'a [u8]) -> Result<T, E>,
     ) -> Result<T> {
         parse(self.value.as_deref().unwrap_or_default()).map_err(|error| {
-            let (partition, offset) =
-                (TopicPartition::new(Arc::clone(&self.topic), self.partition), self.offset);
+            let partition = TopicPartition::new(Arc::clone(&self.topic), self.partition);
+            let offset = self.offset;
             let text =
                 format!("cannot deserialize the record at offset {offset} of {partition}: {error}");
             unusable_record(&partition, offset, text)
@@ -522,7 +522,8 @@ mod tests {
                 .unwrap()
                 .seal(Seal { base_offset, ..Default::default() })
         };
-        let (first, mut damaged) = (batch(0, Compression::Lz4), batch(3, Compression::None));
+        let first = batch(0, Compression::Lz4);
+        let mut damaged = batch(3, Compression::None);
         let whole = [first.clone(), damaged.clone(), legacy_records()].concat();
         *damaged.last_mut().unwrap() = 0xff;
         for (offsets, bytes, count) in

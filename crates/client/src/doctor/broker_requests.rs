@@ -140,7 +140,8 @@ async fn group_details<C: Connector>(
 ) -> GroupDetails {
     let mut coordination =
         describe_group(probe, id, setup).await.unwrap_or_else(Coordination::Unknown);
-    let (mut trial_join, mut has_consumer_protocol) = (None, None);
+    let mut trial_join = None;
+    let mut has_consumer_protocol = None;
     match (setup.clients.member.protocol, &coordination) {
         (GroupProtocol::Consumer, _) => {
             has_consumer_protocol = supports_consumer_protocol(probe, id).await
@@ -359,8 +360,8 @@ async fn ongoing_transactions<C: Connector>(
         if let (ErrorCode::NONE, Ok(millis)) =
             (state.error_code, state.transaction_start_time_ms.try_into())
         {
-            let (transactional_id, started_at) =
-                (state.transactional_id, Duration::from_millis(millis));
+            let transactional_id = state.transactional_id;
+            let started_at = Duration::from_millis(millis);
             ongoing.insert(state.producer_id, OngoingTransaction { transactional_id, started_at });
         }
     }
@@ -402,7 +403,8 @@ async fn logs<C: Connector>(
     } else {
         BTreeMap::new()
     };
-    let (mut logs, mut blocked) = (BTreeMap::new(), Partitions::new());
+    let mut logs = BTreeMap::new();
+    let mut blocked = Partitions::new();
     for (name, end) in ends {
         let log = end.map(|high_watermark| {
             let open_transaction = match stable_ends.get(&name) {

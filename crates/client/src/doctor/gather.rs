@@ -50,12 +50,14 @@ impl<N: Connector + Clone> Gatherer<N> {
     /// Does not repeat the visits in `kept`.
     pub(super) async fn probe_all(self: &Arc<Self>, kept: Vec<Visit>) -> ProbeRound {
         let mut round = ProbeRound { visits: kept, omitted: Vec::new() };
-        let (mut tasks, asked) = (JoinSet::new(), AskedClusters::default());
+        let mut tasks = JoinSet::new();
+        let asked = AskedClusters::default();
         // The known addresses, with the brokers that should be there.
         let mut known: BTreeMap<Address, BTreeSet<NodeId>> = BTreeMap::new();
         let mut new: Vec<_> =
             self.setup.bootstrap.iter().map(|address| (address.clone(), None)).collect();
-        let (mut bootstrap_clusters, mut connections) = (BTreeSet::new(), 0);
+        let mut bootstrap_clusters = BTreeSet::new();
+        let mut connections = 0;
         let (sender, mut views): (ViewSender, _) = mpsc::unbounded_channel();
         loop {
             for (address, id) in new.drain(..) {
@@ -99,7 +101,8 @@ impl<N: Connector + Clone> Gatherer<N> {
                                 ..Visit::new(address.clone(), Some(target.ip()))
                             };
                             let ids = known.get(&address).cloned().unwrap_or_default();
-                            let (asked, sender) = (Arc::clone(&asked), sender.clone());
+                            let asked = Arc::clone(&asked);
+                            let sender = sender.clone();
                             tasks.spawn(Arc::clone(self).visit(visit, target, ids, asked, sender));
                         }
                     }

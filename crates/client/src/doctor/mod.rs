@@ -140,7 +140,8 @@ impl Doctor {
     /// A setting is invalid, or the system cannot start a thread. A cluster that cannot be reached
     /// is a finding, not an error.
     pub async fn run(&self) -> Result<Report> {
-        let (doctor, (mut sender, report)) = (self.clone(), oneshot::channel());
+        let doctor = self.clone();
+        let (mut sender, report) = oneshot::channel();
         let work = move || {
             let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime,
@@ -205,7 +206,8 @@ impl Doctor {
         let tenth = self.timeout / 10;
         let limits = Limits { step_timeout: 4 * tenth, deadline: started_at + 9 * tenth };
         let gatherer = Arc::new(Gatherer { config, network, security, setup, limits });
-        let (first, mut second) = (gatherer.probe_all(Vec::new()).await, None);
+        let first = gatherer.probe_all(Vec::new()).await;
+        let mut second = None;
         let pause = PAUSE_MAX.min(2 * tenth);
         if judge::needs_second_round(&gatherer.setup, &first)
             && Instant::now() + pause + tenth / 2 < limits.deadline

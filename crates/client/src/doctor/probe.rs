@@ -127,8 +127,9 @@ impl<C: Connector> ProbeTasks<C> {
         address: SocketAddr,
     ) {
         let (frames, queue) = mpsc::unbounded_channel();
-        let (channels, report, max_frame) =
-            (Arc::clone(&self.channels), self.report.clone(), self.max_frame);
+        let channels = Arc::clone(&self.channels);
+        let report = self.report.clone();
+        let max_frame = self.max_frame;
         self.frames = Some(frames);
         self.running.spawn(async move {
             let broker = HostPort { host: &host, port };
@@ -232,8 +233,8 @@ impl<C: Connector> Probe<C> {
             security.authenticator.as_ref().map(|_| StepKind::Login),
             Some(StepKind::Metadata),
         ];
-        let ((report, events), (observed, chains)) =
-            (mpsc::channel(EVENT_QUEUE), mpsc::unbounded_channel());
+        let (report, events) = mpsc::channel(EVENT_QUEUE);
+        let (observed, chains) = mpsc::unbounded_channel();
         let channels =
             ChannelBuilder { connector: TlsObserver { connector, chains: observed }, security };
         Self {

@@ -127,8 +127,8 @@ async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> 
                 MAX_AGE | MAX_DIFFERENCE if millis < i64::MAX => "timestamps",
                 _ => continue,
             };
-            let (topic, setting) =
-                (result.resource_name.clone(), format!("{}={value}", entry.name));
+            let topic = result.resource_name.clone();
+            let setting = format!("{}={value}", entry.name);
             rules.push(RecordRule { topic, field, setting });
         }
     }

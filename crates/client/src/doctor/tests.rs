@@ -224,7 +224,8 @@ impl Case {
     fn fail(&mut self, id: usize, step: StepKind, kind: FailureKind) {
         let visit = &mut self.round.visits[id - 1];
         visit.steps.retain(|done| done.kind < step);
-        (visit.view, visit.failure) = (None, Some(StepFailure::new(step, kind, "reason")));
+        visit.view = None;
+        visit.failure = Some(StepFailure::new(step, kind, "reason"));
     }
 
     /// Gives broker 1 another IP address, to which no connection is possible.
@@ -609,7 +610,8 @@ async fn doctor_05_dead_hosts_and_slow_names_take_at_most_10_s() -> Result<()> {
 
 #[test]
 fn doctor_04_step_that_the_deadline_cuts_is_not_silent() {
-    let (now, second) = (Instant::now(), Duration::from_secs(1));
+    let now = Instant::now();
+    let second = Duration::from_secs(1);
     let limits = Limits { step_timeout: 4 * second, deadline: now + 9 * second };
     let is_silent =
         |start: u32| limits.expire(StepKind::Name, now + start * second).into_failure().is_some();

@@ -345,8 +345,8 @@ impl Processor {
     fn rules(&self) -> Result<Rules> {
         let default_records =
             self.concurrency.saturating_mul(WAITING_PER_HANDLER).max(WAITING_RECORDS_MIN);
-        let (records, bytes) =
-            (self.waiting_records.unwrap_or(default_records), self.waiting_bytes);
+        let records = self.waiting_records.unwrap_or(default_records);
+        let bytes = self.waiting_bytes;
         let limits = [
             ("concurrency", self.concurrency),
             ("max_waiting_records", records),

@@ -42,8 +42,9 @@ impl DeadLetterTopic {
     /// Writes a dead letter, and waits for its acknowledgement.
     pub(super) async fn write(&self, letter: &DeadLetter, group_id: &str) -> Result<()> {
         let DeadLetter { record, attempts, message } = letter;
-        let (partition, offset, attempts) =
-            (record.partition.to_string(), record.offset.to_string(), attempts.to_string());
+        let partition = record.partition.to_string();
+        let offset = record.offset.to_string();
+        let attempts = attempts.to_string();
         let headers = [
             Header::new("__dlq.errors.topic", &*record.topic),
             Header::new("__dlq.errors.partition", &partition),

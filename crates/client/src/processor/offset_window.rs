@@ -88,7 +88,8 @@ impl<T> OffsetWindow<T> {
         let Some((records, cursor)) = &mut self.polled else { return Ok(None) };
         match cursor.next(records) {
             Some(Ok(record)) => {
-                let (place, position) = (self.end(), Some(record.position_after()));
+                let place = self.end();
+                let position = Some(record.position_after());
                 self.entries.push_back(Entry { position, work: Some(to_work(record)) });
                 Ok(Some(place))
             }

@@ -100,9 +100,11 @@ impl PartitionWork {
     /// lane is unfinished.
     #[inline]
     pub(super) fn admit(&mut self, now: Instant) -> Result<Option<Place>> {
-        let (mut lane, mut bytes) = (None, 0);
+        let mut lane = None;
+        let mut bytes = 0;
         let admitted = self.window.admit(|record| {
-            (lane, bytes) = (self.lanes.lane_of(&record), size_of_record(&record));
+            lane = self.lanes.lane_of(&record);
+            bytes = size_of_record(&record);
             Job {
                 record,
                 admitted_at: now,

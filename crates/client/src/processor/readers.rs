@@ -71,7 +71,8 @@ impl<'a> Readers<'a> {
         limits: CallLimits,
         start_check: impl Future<Output = Result<()>> + Send + 'a,
     ) -> Self {
-        let (control, counts) = (partitions.control(), Arc::<Mutex<WorkCounts>>::default());
+        let control = partitions.control();
+        let counts = Arc::<Mutex<WorkCounts>>::default();
         let shared = Arc::clone(&counts);
         control.handle.consumer().client().metrics().set_extension(Box::new(
             move |metrics, labels, now| {

@@ -336,7 +336,8 @@ impl Scheduler {
     fn handle_failure(&mut self, id: JobId, failure: TaskOutcome, now: Instant) {
         let Some(reader) = self.readers.get_mut(id.reader) else { return };
         let Some(job) = reader.work.window.get_mut(id.place) else { return };
-        let (history, record) = (&mut job.failures, (&reader.partition, job.record.offset));
+        let history = &mut job.failures;
+        let record = (&reader.partition, job.record.offset);
         let step = match failure {
             TaskOutcome::Handled(Err(error)) => {
                 self.policy.note_failure(history, record, error.origin(), &error, now)
@@ -451,7 +452,8 @@ impl Scheduler {
     /// new records.
     fn store_and_poll(&mut self, reader: ReaderId) {
         let Some(state) = self.readers.get_mut(reader) else { return };
-        let (is_reading, work) = (state.is_reading(), &mut state.work);
+        let is_reading = state.is_reading();
+        let work = &mut state.work;
         self.actions
             .extend(work.window.take_advance().map(|position| Action::Store(reader, position)));
         let wants_records = !self.queues.ready.has_enough(reader)
@@ -467,7 +469,8 @@ impl Scheduler {
 
     fn advance_drain(&mut self, reader: ReaderId, now: Instant) {
         let Some(state) = self.readers.get_mut(reader) else { return };
-        let (partition, work) = (&state.partition, &state.work);
+        let partition = &state.partition;
+        let work = &state.work;
         let is_drained = work.running == 0 && work.window.first() >= work.drain_limit();
         if state.drain_deadline().is_some_and(|deadline| is_drained || now >= deadline) {
             if work.window.first() < work.started_until {

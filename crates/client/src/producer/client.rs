@@ -222,7 +222,8 @@ impl Producer {
     ) -> Result<Delivery> {
         self.clock.process.check()?;
         let headers = self.intercept(&record);
-        let (record, now) = (with_headers(record, headers.as_ref()), self.clock.now());
+        let record = with_headers(record, headers.as_ref());
+        let now = self.clock.now();
         let created_at = Instant::ORIGIN + (now - Instant::ORIGIN).saturating_sub(age);
         match self.append(&record, &mut choice, created_at, None)? {
             Some(Append::Appended(delivery)) => Ok(Delivery::new(delivery, self.clock.process)),
@@ -237,7 +238,8 @@ impl Producer {
     /// Requests missing metadata without waiting. Returns the last error of the topic or partition,
     /// or else `WouldBlock`.
     pub(crate) fn request_metadata(&self, topic: &str, partition: Option<i32>) -> Error {
-        let (metadata, now) = (self.shared.metadata(), self.clock.now());
+        let metadata = self.shared.metadata();
+        let now = self.clock.now();
         let mut wait = MetadataWait::new(topic, partition, Instant::FAR_FUTURE);
         let error = match wait.poll(metadata, now) {
             Poll::Ready(Err(error)) => Some(error),
@@ -503,8 +505,9 @@ impl Producer {
 
     fn buffer_full(&self, wait: &MemoryWait) -> AppendError {
         self.meter().count(SensorId::BufferExhausted);
-        let (pool, needed, waited) =
-            (self.shared.accumulator().pool(), wait.needed(), self.max_block);
+        let pool = self.shared.accumulator().pool();
+        let needed = wait.needed();
+        let waited = self.max_block;
         match wait.unavailable_reason() {
             Some(reason) => {
                 AppendError::UnavailableMemoryFull { reason, needed, share: pool.share(), waited }
@@ -607,7 +610,8 @@ mod tests {
         config.set("bootstrap.servers", &broker.local_addr()?.to_string())?;
         let clock = Arc::new(Clock::new());
         let (engine, shared) = ProducerEngine::new(config, 1, clock.now());
-        let (signal, now) = (Arc::clone(shared.signal()), Arc::<AtomicBool>::default());
+        let signal = Arc::clone(shared.signal());
+        let now = Arc::<AtomicBool>::default();
         let engine = Panics { engine, now: Arc::clone(&now) };
         let driver = driver::spawn(
             "milena-test",

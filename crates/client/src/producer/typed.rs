@@ -267,7 +267,8 @@ impl<V, K> TypedProducer<V, K> {
         }
         let added = parts.each_ref().map(Serialized::header);
         if !has_old && record.headers.len() + added.len() <= INLINE_HEADERS {
-            let (mut headers, mut count) = ([Header { key: "", value: None }; INLINE_HEADERS], 0);
+            let mut headers = [Header { key: "", value: None }; INLINE_HEADERS];
+            let mut count = 0;
             for header in record.headers.iter().chain(added.iter().flatten()) {
                 headers[count] = *header;
                 count += 1;

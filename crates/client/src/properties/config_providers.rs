@@ -79,7 +79,8 @@ impl ConfigProviders {
     /// The variable, the file or the key does not exist or is not allowed. The text has the
     /// reference, but no other part of the value.
     pub fn resolve(&self, value: &str) -> Result<String> {
-        let (mut resolved, mut rest) = (String::new(), value);
+        let mut resolved = String::new();
+        let mut rest = value;
         while let Some((before, start)) = rest.split_once("${")
             && let Some((reference, after)) = start.split_once('}')
         {

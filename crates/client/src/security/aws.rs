@@ -18,8 +18,8 @@ pub struct AwsCredentials(AwsKeys);
 impl AwsCredentials {
     /// Creates permanent credentials.
     pub fn new(access_key_id: impl Into<String>, secret_access_key: impl Into<String>) -> Self {
-        let (access_key_id, secret_access_key) =
-            (access_key_id.into(), Secret::new(secret_access_key.into()));
+        let access_key_id = access_key_id.into();
+        let secret_access_key = Secret::new(secret_access_key.into());
         Self(AwsKeys { access_key_id, secret_access_key, session_token: None, expires_at: None })
     }
 

@@ -127,7 +127,8 @@ impl Sasl {
         user: impl Into<String>,
         password: impl Into<String>,
     ) -> crate::Result<()> {
-        let (user, password) = (user.into(), Secret::new(password.into()));
+        let user = user.into();
+        let password = Secret::new(password.into());
         let SaslCredentials::Password(shared) = &self.0 else {
             return Err(Error::config(SecurityError::new(format!(
                 "{} has no password to replace",
@@ -219,7 +220,8 @@ impl Sasl {
         keytab: impl Into<std::path::PathBuf>,
     ) -> Self {
         let mut login = KerberosLogin::new(service.into());
-        (login.principal, login.keytab) = (Some(principal.into()), Some(keytab.into()));
+        login.principal = Some(principal.into());
+        login.keytab = Some(keytab.into());
         Self(SaslCredentials::Gssapi(login))
     }
 
@@ -271,7 +273,8 @@ impl ScramLogin {
         {
             return Ok(Arc::clone(&derived.keys));
         }
-        let (hash, password) = (self.hash, self.password.clone());
+        let hash = self.hash;
+        let password = self.password.clone();
         unblock(move || {
             let keys = Arc::new(ScramKeys::derive(hash, password.as_ref(), &salt, iterations));
             cache.insert(0, DerivedKeys { salt, iterations, keys: Arc::clone(&keys) });

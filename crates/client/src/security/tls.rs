@@ -146,7 +146,8 @@ impl Tls {
         if let Some([chain, key]) = identity.cloned() {
             settings.keystore =
                 StoreSettings { certificates: Some(chain), ..StoreSettings::default() };
-            (settings.key, settings.key_location) = (Some(key), None);
+            settings.key = Some(key);
+            settings.key_location = None;
         }
         settings
     }

@@ -99,7 +99,8 @@ impl TokenCache {
 
     async fn fetch_until_success(&self) -> CachedToken {
         let mut failures = 0_u32;
-        let (started_at, mut warnings) = (Instant::now(), Warnings::default());
+        let started_at = Instant::now();
+        let mut warnings = Warnings::default();
         loop {
             let error = match self.fetch().await {
                 Ok(token) => return token,
@@ -107,8 +108,8 @@ impl TokenCache {
             };
             if matches!(&*self.current.borrow(), Some(Ok(token)) if token.remaining_lifetime().is_some())
             {
-                let (since, now) =
-                    (CoreInstant::ORIGIN, CoreInstant::ORIGIN + started_at.elapsed());
+                let since = CoreInstant::ORIGIN;
+                let now = CoreInstant::ORIGIN + started_at.elapsed();
                 let cause = format_args!("{error}; the previous token is still valid");
                 warnings.note_failing(Activity::RefreshToken, "the OAuth token", cause, since, now);
             } else if !error.is_retriable() || failures >= SILENT_RETRIES {

@@ -143,7 +143,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unhealthy_60_only_a_full_socket_shows_progress() -> io::Result<()> {
-        let ((stream, mut peer), (events, mut reports)) = (duplex(4), mpsc::channel(4));
+        let (stream, mut peer) = duplex(4);
+        let (events, mut reports) = mpsc::channel(4);
         let mut stream = ProgressReporter::new(stream, |_| 0, ConnectionId(1), &events);
         assert!(timeout(WHILE, stream.write_all(b"too much")).await.is_err());
         assert!(reports.try_recv().is_err());
@@ -156,7 +157,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn unhealthy_60_draining_socket_shows_progress() -> io::Result<()> {
         static UNSENT: AtomicU64 = AtomicU64::new(0);
-        let ((stream, _peer), (events, mut reports)) = (duplex(4), mpsc::channel(4));
+        let (stream, _peer) = duplex(4);
+        let (events, mut reports) = mpsc::channel(4);
         let mut stream = ProgressReporter::new(
             stream,
             |_| UNSENT.load(Ordering::Relaxed),

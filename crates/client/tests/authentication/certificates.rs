@@ -61,8 +61,10 @@ async fn security_51_log_has_the_principal_as_an_acl_needs_it() {
 
 #[tokio::test]
 async fn security_11_changed_files_reach_new_connections() {
-    let (broker, folder) = (TestBroker::start(MUTUAL).await, tempfile::tempdir().unwrap());
-    let (chain, key) = (folder.path().join("chain"), folder.path().join("key"));
+    let broker = TestBroker::start(MUTUAL).await;
+    let folder = tempfile::tempdir().unwrap();
+    let chain = folder.path().join("chain");
+    let key = folder.path().join("key");
     let [old, new] =
         [&CertificateAuthority::new().unwrap(), &CA].map(|ca| ca.issue("CN=ada", &[]).unwrap());
     fs::write(&chain, old.certificate).unwrap();
@@ -90,7 +92,8 @@ async fn security_11_changed_files_reach_new_connections() {
 
 #[tokio::test]
 async fn security_11_replaced_identity_leaves_open_connections() {
-    let (broker, tls) = (TestBroker::start(MUTUAL).await, trust());
+    let broker = TestBroker::start(MUTUAL).await;
+    let tls = trust();
     let config = broker.at("SSL").tls(tls.clone());
     let producer = Producer::builder(&config).build().unwrap();
     let [foreign, own] =
@@ -185,8 +188,8 @@ async fn security_64_large_batches_pass_the_bounded_buffers() {
 #[cfg(feature = "rustls")]
 #[tokio::test]
 async fn own_rustls_config_is_used_as_it_is() {
-    let (broker, mut ssl) =
-        (TestBroker::start(&[]).await, milena_security::tls::SslSettings::default());
+    let broker = TestBroker::start(&[]).await;
+    let mut ssl = milena_security::tls::SslSettings::default();
     ssl.set("ssl.truststore.certificates", CA.certificate()).unwrap();
     let config = broker.at("SSL").tls(Tls::rustls(ssl.client_config().unwrap()));
     config.check().await.unwrap();

@@ -109,7 +109,8 @@ async fn security_61_consumer_reconnects_and_reads_each_record_once() {
 async fn security_61_broker_closes_the_connection_only_after_too_many_key_updates() {
     /// With the correlation id 7.
     const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 0, 0];
-    let (broker, mut ssl) = (TestBroker::start(&[]).await, SslSettings::default());
+    let broker = TestBroker::start(&[]).await;
+    let mut ssl = SslSettings::default();
     ssl.set("ssl.truststore.certificates", CA.certificate()).unwrap();
     let socket = TcpStream::connect(broker.address_of("SSL")).await.unwrap();
     let connector = tokio_rustls::TlsConnector::from(ssl.client_config().unwrap());

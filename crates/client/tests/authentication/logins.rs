@@ -34,7 +34,8 @@ async fn old_broker(mut socket: TcpStream) -> std::io::Result<()> {
         let head =
             decode_request_head(&mut Decoder::new(read_frame(&mut socket).await?.into())).unwrap();
         assert_eq!(head.api(), Some(api));
-        let (version, id) = (head.api_version, head.correlation_id);
+        let version = head.api_version;
+        let id = head.correlation_id;
         let brokers = vec![MetadataResponseBroker {
             host: "127.0.0.1".into(),
             port: socket.local_addr()?.port().into(),
@@ -125,8 +126,8 @@ async fn security_29_records_continue_after_a_second_login() {
 async fn security_30_each_waiting_call_gets_the_refusal() {
     let broker = TestBroker::start(&[]).await;
     let config = broker.at("SASL_SSL").tls(trust()).sasl(Sasl::plain("ada", "wrong MARKER"));
-    let (admin, producer) =
-        (Admin::new(&config).unwrap(), Producer::builder(&config).build().unwrap());
+    let admin = Admin::new(&config).unwrap();
+    let producer = Producer::builder(&config).build().unwrap();
     let start = (TopicPartition::new("t", 0), StartAt::End);
     let [mut reader, asker] = [(); 2].map(|()| Consumer::builder(&config).build().unwrap());
     reader.assign([start.clone()]).unwrap();
@@ -135,7 +136,8 @@ async fn security_30_each_waiting_call_gets_the_refusal() {
         member.subscribe(["t"]).unwrap();
         member
     });
-    let (control, mut partitions) = (member.control(), split.into_partitions());
+    let control = member.control();
+    let mut partitions = split.into_partitions();
 
     macro_rules! errors_of {
         ($($call:expr),*) => { tokio::join!($(async { timeout(LIMIT, $call).await.expect(stringify!($call)).unwrap_err() }),*).into() };

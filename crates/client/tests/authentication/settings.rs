@@ -94,10 +94,8 @@ fn security_18_empty_values_and_nul_are_refused() {
 #[test]
 fn security_28_contradicting_login_settings_are_refused() {
     let jaas = |text| ("sasl.jaas.config", text);
-    let (plain, login) = (
-        ("sasl.mechanism", "PLAIN"),
-        jaas("PlainLoginModule required username=a password=MARKER;"),
-    );
+    let plain = ("sasl.mechanism", "PLAIN");
+    let login = jaas("PlainLoginModule required username=a password=MARKER;");
     for (settings, expected) in [
         (&[][..], "set sasl.mechanism"),
         (&[login], "GSSAPI, the default"),

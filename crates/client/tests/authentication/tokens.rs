@@ -149,7 +149,8 @@ async fn security_23_endpoint_does_not_use_the_brokers_truststore() {
 
 #[tokio::test]
 async fn security_23_token_file_is_read_again() {
-    let (broker, (_file, path)) = (accepting_broker().await, file_with(MARKER));
+    let broker = accepting_broker().await;
+    let (_file, path) = file_with(MARKER);
     let config = by_settings(&broker)
         .set(URL, &format!("file:{path}"))
         .set("sasl.login.retry.backoff.max.ms", "1");
@@ -162,7 +163,8 @@ async fn security_23_token_file_is_read_again() {
 #[tokio::test]
 async fn security_24_assertions_replace_the_client_secret() {
     let broker = accepting_broker().await;
-    let (assertion, key) = (file_with("MARKER\n"), file_with(CA.issue("CN=app", &[]).unwrap().key));
+    let assertion = file_with("MARKER\n");
+    let key = file_with(CA.issue("CN=app", &[]).unwrap().key);
     let from_file = [("sasl.oauthbearer.assertion.file", &*assertion.1)];
     let signed = [
         ("sasl.oauthbearer.assertion.private.key.file", &*key.1),
@@ -202,7 +204,8 @@ async fn security_25_unsecured_token_needs_both_sides_to_agree() {
         ("sasl.oauthbearer.allow.unverified.audience", "true"),
         ("sasl.oauthbearer.allow.unverified.issuer", "true"),
     ];
-    let (strict, accepting) = (TestBroker::start(&settings).await, accepting_broker().await);
+    let strict = TestBroker::start(&settings).await;
+    let accepting = accepting_broker().await;
     let sasl = Sasl::oauthbearer(async || Ok(Token::unsecured_for_tests("ada", HOUR)));
     accepting.at("SASL_PLAINTEXT").sasl(sasl.clone()).check().await.unwrap();
     assert_refused(&strict.at("SASL_PLAINTEXT").sasl(sasl), "invalid_token").await;

@@ -53,10 +53,12 @@ async fn connections_65_tls_checks_the_advertised_name_of_a_mapped_broker() {
 #[tokio::test]
 async fn connections_65_proxy_resolves_the_names_for_clients_and_for_the_doctor() {
     let broker = hidden_broker().await;
-    let (address, requests) = (broker.address_of("SSL"), Arc::new(Mutex::new(Vec::new())));
+    let address = broker.address_of("SSL");
+    let requests = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&requests);
     let proxy = serve(move |mut client| {
-        let (address, seen) = (address.clone(), Arc::clone(&seen));
+        let address = address.clone();
+        let seen = Arc::clone(&seen);
         async move {
             let target = read_socks_request(&mut client).await?;
             seen.lock().unwrap().push(target);

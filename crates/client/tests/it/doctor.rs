@@ -239,7 +239,8 @@ async fn doctor_08_transactional_producer_needs_the_permissions_to_write() -> Te
 /// The incident. Only Linux drops the first packet of a connection to a black hole.
 #[tokio::test]
 async fn doctor_02_bootstrap_host_whose_packets_vanish() -> TestResult {
-    let (cluster, dead) = (builder(1).start().await?, builder(1).start().await?);
+    let cluster = builder(1).start().await?;
+    let dead = builder(1).start().await?;
     let _fault = dead.black_hole(1)?;
     let report = Doctor::new(format!("{},{}", dead.bootstrap(), cluster.bootstrap())).run().await?;
     let code =
@@ -266,7 +267,8 @@ async fn doctor_02_frozen_broker_is_silent_after_the_connection() -> TestResult 
 
 #[tokio::test]
 async fn doctor_02_advertised_address_is_closed_or_another_cluster() -> TestResult {
-    let (closed, other) = (TcpSocket::new_v4()?, builder(1).start().await?);
+    let closed = TcpSocket::new_v4()?;
+    let other = builder(1).start().await?;
     closed.bind(([127, 0, 0, 1], 0).into())?;
     let mut cases = vec![(other.bootstrap(), Code::WrongCluster)];
     // Other systems drop the packets to a port that is bound, but does not listen.
@@ -292,7 +294,8 @@ async fn doctor_02_advertised_address_is_closed_or_another_cluster() -> TestResu
 
 #[tokio::test]
 async fn doctor_02_bootstrap_list_has_two_clusters() -> TestResult {
-    let (first, second) = (builder(1).start().await?, builder(1).start().await?);
+    let first = builder(1).start().await?;
+    let second = builder(1).start().await?;
     let report = patient(format!("{},{}", first.bootstrap(), second.bootstrap())).run().await?;
     assert_findings(&report, &[(Code::TwoClusters, &second.cluster_id())]);
     Ok(())
@@ -404,11 +407,14 @@ async fn doctor_04_missing_rights_are_findings_or_skip_a_check() -> TestResult {
 
 #[tokio::test]
 async fn doctor_02_certificates_that_end_soon_are_advice() -> TestResult {
-    let (ca, now, day) = (CertificateAuthority::new()?, SystemTime::now(), 24 * AN_HOUR);
+    let ca = CertificateAuthority::new()?;
+    let now = SystemTime::now();
+    let day = 24 * AN_HOUR;
     let ending = |name, days| {
         ca.issue_for(name, &["127.0.0.1"], now - 300 * day..now + days * day + AN_HOUR)
     };
-    let (server, client) = (ending("CN=broker", 9_u32)?, ending("CN=ada", 5)?);
+    let server = ending("CN=broker", 9_u32)?;
+    let client = ending("CN=ada", 5)?;
     let (broker, _dir) = broker(&[
         ("listeners", "SSL://127.0.0.1:0"),
         ("ssl.keystore.certificate.chain", &server.certificate),

@@ -104,8 +104,8 @@ async fn security_32_debug_output_of_a_cluster_has_no_secret() -> TestResult {
         "listener.name.a.plain.sasl.jaas.config",
         "PlainLoginModule required user_a=MARKER;",
     )?;
-    let (admin, change) =
-        (cluster.admin_config(), ScramAlteration::upsert("a", ScramMechanism::Sha256, "MARKER"));
+    let admin = cluster.admin_config();
+    let change = ScramAlteration::upsert("a", ScramMechanism::Sha256, "MARKER");
     let output = format!("{cluster:?}{config:?}{admin:?}{change:?}");
     let password = admin
         .get("sasl.jaas.config")
@@ -187,7 +187,8 @@ async fn denial(
     settings: &[(&str, &str)],
     subject: Option<&str>,
 ) -> TestResult<milena::Error> {
-    let (ca, dir) = (CertificateAuthority::new()?, tempfile::tempdir()?);
+    let ca = CertificateAuthority::new()?;
+    let dir = tempfile::tempdir()?;
     let identity = ca.issue("CN=broker", &["127.0.0.1"])?;
     let mut config = BrokerConfig::new(dir.path());
     config.authorizer.enabled = true;

@@ -175,7 +175,8 @@ fn check_names_each_address_that_refuses() -> TestResult {
     // The sockets do not listen, and no other test gets their ports.
     let sockets = [tokio::net::TcpSocket::new_v4()?, tokio::net::TcpSocket::new_v4()?];
     sockets.iter().try_for_each(|socket| socket.bind(([127, 0, 0, 1], 0).into()))?;
-    let (first, second) = (sockets[0].local_addr()?, sockets[1].local_addr()?);
+    let first = sockets[0].local_addr()?;
+    let second = sockets[1].local_addr()?;
     let error = wait(ClientConfig::new(format!("{first},{second}")).check()).expect_err("refused");
     assert_eq!((error.kind(), error.is_retriable()), (ErrorKind::Unreachable, true));
     for address in [first, second] {
@@ -287,7 +288,8 @@ fn deliveries_return_their_results_in_order() -> TestResult {
     with_four_partitions(|address| {
         let producer = Producer::builder(address).linger(LIMIT).build()?;
         let send = |partition| wait(producer.send(Record::to("t").partition(partition).value("v")));
-        let (mut single, mut deliveries) = (send(3)?, milena::producer::Deliveries::new());
+        let mut single = send(3)?;
+        let mut deliveries = milena::producer::Deliveries::new();
         assert_eq!(
             (single.partition(), single.attempts(), single.result().is_some()),
             (3, 0, false)
@@ -333,7 +335,8 @@ fn blocking_member_commits_what_it_has_handled() -> TestResult {
         assert_eq!(blocking::Consumer::builder(address).build()?.partitions_for("t")?.len(), 4);
         let builder =
             || blocking::Consumer::builder(address).group("g").set("auto.offset.reset", "earliest");
-        let (observer, partition) = (builder().build()?, TopicPartition::new("t", 0));
+        let observer = builder().build()?;
+        let partition = TopicPartition::new("t", 0);
         let committed =
             || wait(observer.control().committed([partition.clone()])).map(|all| all[&partition]);
 

@@ -75,8 +75,9 @@ fn assert_positive(metrics: &Metrics, names: &str) {
 async fn metrics_02_clients_and_broker_count_the_same() -> TestResult {
     for protocol in ["classic", "consumer"] {
         let Service { cluster, producer, member } = Service::start(protocol).await?;
-        let (broker, producer, member) =
-            (cluster.metrics().await, producer.metrics(), member.control().metrics());
+        let broker = cluster.metrics().await;
+        let producer = producer.metrics();
+        let member = member.control().metrics();
         assert_eq!(
             [broker.get("MessagesInPerSec"), member.get("records-consumed-total")],
             [Some(RECORDS as f64); 2]

@@ -62,7 +62,8 @@ async fn metrics_01_clients_have_the_metrics_of_javas() -> TestResult {
         ("admin", admin.metrics()),
         ("share", worker.metrics()),
     ] {
-        let (ours, javas) = (metrics.iter().map(describe).collect::<BTreeSet<_>>(), of_java(side));
+        let ours = metrics.iter().map(describe).collect::<BTreeSet<_>>();
+        let javas = of_java(side);
         assert!(
             ours == javas,
             "{side}: {:#?}",

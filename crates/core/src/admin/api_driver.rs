@@ -364,7 +364,8 @@ impl AdminApiDriver {
                 }
                 NextStep::Retry(step, error) => {
                     let retry_at = now + client.backoff().after(batch.failures);
-                    let (failures, last_error) = (batch.failures + 1, Some(error.into()));
+                    let failures = batch.failures + 1;
+                    let last_error = Some(error.into());
                     let is_repeated = batch.is_repeated || (batch.is_change && result.is_err());
                     self.unsent.push((
                         retry_at,
@@ -377,7 +378,8 @@ impl AdminApiDriver {
 
     /// Decides what to do with an item after an error. Returns `None` if the error is final.
     fn step_after(&self, batch: &Batch, id: ItemId, error: &ItemError) -> Option<NextStep> {
-        let (target, is_lookup) = (self.target(id), batch.step.stage == Stage::Lookup);
+        let target = self.target(id);
+        let is_lookup = batch.step.stage == Stage::Lookup;
         let has_fallback = if is_lookup {
             matches!(target, Target::Coordinator(_))
         } else {
@@ -413,7 +415,8 @@ impl AdminApiDriver {
     }
 
     fn time_out(&mut self, id: ItemId, cause: &Arc<str>, now: Instant) {
-        let (target, cause) = (self.target(id).to_string().into(), Arc::clone(cause));
+        let target = self.target(id).to_string().into();
+        let cause = Arc::clone(cause);
         let failure =
             RequestFailure::DeadlinePassed { target, waited: now - self.limits.started_at, cause };
         self.results[id.0] = Some(Err(failure.into()));

@@ -264,7 +264,8 @@ impl CollectionJob {
             return None;
         }
         if self.subscription.delta_temporality && metric.kind == MetricKind::Counter {
-            let (key, total) = ((name, metric.labels.clone()), metric.value);
+            let key = (name, metric.labels.clone());
+            let total = metric.value;
             // The counters of a topic start again after a long pause.
             metric.value -=
                 self.pushed.values.get(&key).filter(|pushed| **pushed <= total).unwrap_or(&0.0);
@@ -276,7 +277,8 @@ impl CollectionJob {
 
 impl Job for CollectionJob {
     fn run(&mut self) {
-        let (is_delta, now) = (self.subscription.delta_temporality, self.totals.at);
+        let is_delta = self.subscription.delta_temporality;
+        let now = self.totals.at;
         let metrics = self
             .metrics
             .snapshot(now)

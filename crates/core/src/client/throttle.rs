@@ -117,7 +117,8 @@ mod tests {
     fn connections_18_throttle_time_is_found_at_any_place() {
         macro_rules! assert_throttles {
             ($api:ident, $response:ident) => {
-                let (mut encoder, version) = (Encoder::new(), ApiKey::$api.stable_versions().max);
+                let mut encoder = Encoder::new();
+                let version = ApiKey::$api.stable_versions().max;
                 let message = messages::$response { throttle_time_ms: 7, ..Default::default() };
                 message.encode(&mut encoder, version).expect("valid");
                 let body = encoder.finish().concat().into();

@@ -34,13 +34,15 @@ impl FetchTotals {
     }
 
     pub(super) fn record(&self, throttle_time_ms: i32, sensors: &mut Sensors) {
-        let (mut all_bytes, mut all_records) = (0.0, 0.0);
+        let mut all_bytes = 0.0;
+        let mut all_records = 0.0;
         for (topic, (bytes, records)) in &self.0 {
             sensors
                 .topic(topic)
                 .record(SensorId::FetchSize, *bytes)
                 .record(SensorId::RecordsPerRequest, *records);
-            (all_bytes, all_records) = (all_bytes + bytes, all_records + records);
+            all_bytes = all_bytes + bytes;
+            all_records = all_records + records;
         }
         sensors
             .client()

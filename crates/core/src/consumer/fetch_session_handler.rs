@@ -140,7 +140,8 @@ impl FetchSessionHandler {
         if self.forgotten.iter().any(|(partition, _)| self.partitions.contains_key(partition)) {
             self.epoch = INITIAL_EPOCH;
         }
-        (request.session_id, request.session_epoch) = (self.session_id, self.epoch);
+        request.session_id = self.session_id;
+        request.session_epoch = self.epoch;
         let forgotten = std::mem::take(&mut self.forgotten);
         let mut first = 0;
         if self.epoch != INITIAL_EPOCH {

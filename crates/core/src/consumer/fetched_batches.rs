@@ -259,7 +259,8 @@ impl FetchedBatches {
         self.leave_response();
         next.leave_response();
         self.memory += next.memory;
-        (self.next_offset, self.epochs.1) = (next.next_offset, next.epochs.1);
+        self.next_offset = next.next_offset;
+        self.epochs.1 = next.epochs.1;
         self.high_watermark = next.high_watermark;
         self.size += next.size;
         self.batches.extend(next.batches);
@@ -295,7 +296,9 @@ impl FetchedBatches {
     pub(super) fn part(&self, from: i64, max_records: i64) -> Self {
         let rest =
             &self.batches[self.batches.partition_point(|batch| batch.next_offset() <= from)..];
-        let (mut count, mut records, mut next_offset) = (rest.len(), 0, self.next_offset);
+        let mut count = rest.len();
+        let mut records = 0;
+        let mut next_offset = self.next_offset;
         for (index, batch) in rest.iter().enumerate() {
             let first = batch.base_offset().max(from);
             records += records_between(batch, from, i64::MAX);
@@ -352,7 +355,8 @@ impl FetchedBatches {
 
         let mut aborted = std::mem::take(&mut self.aborted).into_iter().peekable();
         let mut ongoing = BTreeSet::new();
-        let (mut offset, mut epoch) = (self.from, self.epochs.0);
+        let mut offset = self.from;
+        let mut epoch = self.epochs.0;
         let mut damage = None;
         self.batches.retain(|batch| {
             if check_crcs && damage.is_none() {
@@ -361,7 +365,8 @@ impl FetchedBatches {
             if damage.is_some() {
                 return false;
             }
-            (offset, epoch) = (offset.max(batch.next_offset()), leader_epoch_of(batch));
+            offset = offset.max(batch.next_offset());
+            epoch = leader_epoch_of(batch);
             let AnyRecordBatch::Current(batch) = batch else { return true };
             while let Some(begun) =
                 aborted.next_if(|begun| begun.first_offset <= batch.header().last_offset())
@@ -379,7 +384,8 @@ impl FetchedBatches {
         }
 
         let Some(source) = damage else { return Ok(()) };
-        (self.next_offset, self.epochs.1) = (offset, epoch);
+        self.next_offset = offset;
+        self.epochs.1 = epoch;
         Err(Error::of_records(&self.partition, offset, &source))
     }
 }

@@ -302,7 +302,8 @@ impl Fetcher {
         let id = shared.node;
         let endpoints: Vec<Node> =
             response.node_endpoints.into_iter().filter_map(node_of).collect();
-        let (mut totals, mut sample) = (FetchTotals::default(), FetchSample::default());
+        let mut totals = FetchTotals::default();
+        let mut sample = FetchSample::default();
         let is_distant = turn.client.network.sizes((id, Lane::Fetch)).is_distant();
         for topic in response.responses {
             for mut data in topic.partitions {
@@ -376,7 +377,9 @@ fn handle_partition(
     let Some(known) = turn.state.subscription.get(partition) else {
         return bug!("{partition} was fetched, but is not assigned");
     };
-    let (node, id, position) = (shared.node, known.id, known.position);
+    let node = shared.node;
+    let id = known.id;
+    let position = known.position;
     let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
     if data.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
         turn.client.network.note_wrong_broker(node, turn.now);
@@ -611,7 +614,8 @@ impl RequestManager<ConsumerState> for Fetcher {
         let may_be_too_large =
             completion.result.is_err() && node.failures >= SIZE_ADVICE_AFTER_FAILURES;
         let advice = if may_be_too_large { SIZE_ADVICE } else { "" };
-        let (subject, cause) = (format_args!("broker {id}"), format_args!("{error}{advice}"));
+        let subject = format_args!("broker {id}");
+        let cause = format_args!("{error}{advice}");
         turn.client.warnings().note_failure(
             &mut node.streak,
             Activity::Fetch,
@@ -651,7 +655,8 @@ impl RequestManager<ConsumerState> for Fetcher {
         if turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT) {
             return true;
         }
-        let (network, now) = (&turn.client.network, turn.now);
+        let network = &turn.client.network;
+        let now = turn.now;
         self.nodes
             .retain(|id, _| !network.is_unresponsive(*id) && !network.connection_failed(*id, now));
         let mut is_done = true;

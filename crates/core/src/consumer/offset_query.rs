@@ -211,7 +211,8 @@ impl OffsetQuery {
         {
             client.metadata.request_update(RefreshReason::Requested);
         }
-        let (mut ended, mut refused) = (Vec::new(), Vec::new());
+        let mut ended = Vec::new();
+        let mut refused = Vec::new();
         for (partition, queried) in self.partitions.iter_mut() {
             let Some(asked) = queried.asked.take_if(|asked| asked.token == completion.token) else {
                 continue;
@@ -338,12 +339,14 @@ fn request_for(
     isolation_level: IsolationLevel,
     timeout: Duration,
 ) -> ClientRequest {
-    let (mut times, mut epochs) = (Vec::new(), Vec::new());
+    let mut times = Vec::new();
+    let mut epochs = Vec::new();
     for (at, current_epoch, question) in partitions {
         match *question {
             OffsetTarget::Timestamp(timestamp) => times.push((at, *current_epoch, timestamp)),
             OffsetTarget::EndOfEpoch(leader_epoch) => {
-                let (partition, current_leader_epoch) = (at.partition, current_epoch.unwrap_or(-1));
+                let partition = at.partition;
+                let current_leader_epoch = current_epoch.unwrap_or(-1);
                 epochs.push((
                     at,
                     OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch },

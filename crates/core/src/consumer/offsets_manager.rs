@@ -81,7 +81,8 @@ impl OffsetsManager {
     fn take_calls(&mut self, turn: &mut Turn<'_, ConsumerState>) {
         for OffsetsCall { starts, falls_back_to_end, deadline, slot } in self.new_calls.drain() {
             let wall_millis = self.clock.millis_at(turn.now);
-            let (lookups, found) = (BTreeMap::new(), Offsets::new());
+            let lookups = BTreeMap::new();
+            let found = Offsets::new();
             let mut call = WaitingCall {
                 slot,
                 lookups,
@@ -116,7 +117,8 @@ impl OffsetsManager {
             }
         }
         let state = &mut *turn.state;
-        let (mut lookups, mut validations) = (OffsetQuery::default(), OffsetQuery::default());
+        let mut lookups = OffsetQuery::default();
+        let mut validations = OffsetQuery::default();
         for partition in unpositioned {
             let Some(known) = state.subscription.get(partition) else { continue };
             match (known.state, lookup_of(known.state, &self.config), known.position.offset_epoch) {
@@ -395,8 +397,8 @@ fn take_position(
         return bug!("{partition} gets a position, but is not assigned");
     };
     if let FetchState::AwaitRange { start } = known.state {
-        let (offset, found) =
-            (known.position.offset, result.ok().and_then(|response| response.offset));
+        let offset = known.position.offset;
+        let found = result.ok().and_then(|response| response.offset);
         return match (start, found) {
             (None, Some(_)) => {
                 state.subscription.set_state(partition, FetchState::AwaitRange { start: found });

@@ -249,14 +249,16 @@ impl SubscriptionState {
         };
         match start {
             FetchStart::At(StartAt::Committed) => {
-                (assigned.state, assigned.leader_epoch) = (FetchState::AwaitCommitted, None);
+                assigned.state = FetchState::AwaitCommitted;
+                assigned.leader_epoch = None;
             }
             FetchStart::At(start) => match start.first_step() {
                 LookupStep::Found(offset) => assigned.position.offset = offset,
                 LookupStep::Ask(lookup) => assigned.state = FetchState::AwaitOffset(lookup),
             },
             FetchStart::Resume(position, topic_id) => {
-                (assigned.position, assigned.topic_id) = (position, topic_id);
+                assigned.position = position;
+                assigned.topic_id = topic_id;
                 assigned.leader_epoch = position.offset_epoch;
             }
         }

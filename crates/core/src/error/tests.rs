@@ -117,7 +117,9 @@ fn append_errors() -> [AppendError; 6] {
 }
 
 fn produce_errors() -> [ProduceError; 13] {
-    let (topic, partition, code) = (|| Arc::from("t"), 3, ErrorCode::INVALID_RECORD);
+    let topic = || Arc::from("t");
+    let partition = 3;
+    let code = ErrorCode::INVALID_RECORD;
     [
         ProduceError::Refused {
             topic: topic(),
@@ -185,7 +187,8 @@ fn errors_of_producers() -> Vec<Error> {
 
 fn errors_of_consumers(view: &MetadataView) -> Vec<Error> {
     let at = &TopicPartition::new("t", 3);
-    let (code, denied) = (ErrorCode::INVALID_REQUEST, ErrorCode::GROUP_AUTHORIZATION_FAILED);
+    let code = ErrorCode::INVALID_REQUEST;
+    let denied = ErrorCode::GROUP_AUTHORIZATION_FAILED;
     let unconfirmed =
         |error| UnconfirmedOffsets { error, offsets: vec![7..=8, 2..=3] }.to_error(at);
     vec![

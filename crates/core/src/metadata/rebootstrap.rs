@@ -65,7 +65,8 @@ impl Metadata {
         }
         self.bootstrap.not_before = now + self.refresh.backoff_after(self.bootstrap.attempts);
         self.bootstrap.attempts = self.bootstrap.attempts.saturating_add(1);
-        let (old, addresses) = (&self.view.cluster, &self.bootstrap.addresses);
+        let old = &self.view.cluster;
+        let addresses = &self.bootstrap.addresses;
         let is_new = |node: &&Arc<Node>| !addresses.contains(&(Arc::clone(&node.host), node.port));
         let learned = old.nodes().filter(is_new).take(LEARNED_ADDRESSES_MAX);
         let learned = learned.map(|node| (&*node.host, node.port));

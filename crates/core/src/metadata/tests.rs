@@ -101,7 +101,8 @@ fn view_follows_each_field_of_a_response() {
         (|it| it.topics[0].is_internal = true, (true, false), false),
     ];
     for (case, (change, expected, is_progress)) in cases.into_iter().enumerate() {
-        let (mut metadata, mut response) = (Metadata::known(), changed(change));
+        let mut metadata = Metadata::known();
+        let mut response = changed(change);
         metadata.receive(1, RefreshReason::Requested, &response);
         let has_progress = !metadata.refresh.is_without_progress();
         assert_eq!((metadata.changes(), has_progress), (expected, is_progress), "case {case}");
@@ -114,7 +115,8 @@ fn view_follows_each_field_of_a_response() {
         ))));
         let topic = cluster.topic("t").expect("known");
         assert_eq!(topic.is_internal, response.topics[0].is_internal);
-        let (known, sent) = (&topic.partitions[0], partition(&mut response));
+        let known = &topic.partitions[0];
+        let sent = partition(&mut response);
         assert_eq!(
             (known.leader, known.leader_epoch),
             (Some(sent.leader_id), Some(sent.leader_epoch))
@@ -143,8 +145,8 @@ fn error_is_progress_when_it_begins_and_ends() {
 
 #[test]
 fn metadata_64_broker_with_a_contradicting_response_is_asked_last() {
-    let (requested, stale) =
-        (RefreshReason::Requested, RefreshReason::Stale(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    let requested = RefreshReason::Requested;
+    let stale = RefreshReason::Stale(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     let cases: [(Change, _, _, _); 8] = [
         (|it| partition(it).leader_epoch = 4, requested, true, true),
         (other_id, requested, true, true),
@@ -156,7 +158,8 @@ fn metadata_64_broker_with_a_contradicting_response_is_asked_last() {
         (|_| {}, stale, true, false),
     ];
     for (case, (change, reason, is_progress, is_stale)) in cases.into_iter().enumerate() {
-        let (mut metadata, mut response) = (Metadata::known(), changed(change));
+        let mut metadata = Metadata::known();
+        let mut response = changed(change);
         response.brokers[2].port += i32::from(is_progress);
         metadata.receive(2, reason, &response);
         assert_eq!(metadata.take_stale_source(), is_stale.then_some(2), "case {case}");
@@ -176,8 +179,9 @@ fn metadata_64_change_is_confirmed_by_a_second_broker_or_a_timeout() {
         (&[-1, 1], 3, 0, false),
         (&[1, -1], 3, 0, false),
     ] {
-        let (mut confirmation, mut at, mut last) =
-            (Confirmation::default(), Instant::ORIGIN, false);
+        let mut confirmation = Confirmation::default();
+        let mut at = Instant::ORIGIN;
+        let mut last = false;
         for node in nodes {
             last = confirmation.confirm(ResponseSource { node: Some(*node), brokers, at }, 2);
             at += Duration::from_secs(seconds);
@@ -199,8 +203,8 @@ fn only_a_later_response_of_another_broker_confirms_one() {
 
 #[test]
 fn metadata_05_only_a_recent_unknown_topic_error_shortens_the_confirmation() {
-    let (requested, refused) =
-        (RefreshReason::Requested, RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
+    let requested = RefreshReason::Requested;
+    let refused = RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID);
     for (before, first, needed) in [(requested, refused, 2), (refused, requested, 5)] {
         let mut metadata = Metadata::known();
         metadata.receive(1, before, &response());
@@ -319,7 +323,8 @@ fn request_has_the_first_reason_since_the_previous_one() {
 fn rebootstrap_backs_off_until_a_broker_is_ready() {
     let mut metadata = Metadata::known();
     let pause = |metadata: &mut Metadata| {
-        let (began_at, step) = (metadata.view.updated_at, Duration::from_millis(1));
+        let began_at = metadata.view.updated_at;
+        let step = Duration::from_millis(1);
         while !metadata.rebootstrap(metadata.view.updated_at) {
             metadata.view.updated_at += step;
         }

@@ -342,7 +342,8 @@ impl MetadataUpdater {
             return;
         }
         let mut planned = self.in_flight.remove(place).planned;
-        (planned.broker, planned.node) = (Some(network.address(node)), Some(node));
+        planned.broker = Some(network.address(node));
+        planned.node = Some(node);
         match result {
             Ok(response) => {
                 self.decode_and_apply(&planned, &response, node, metadata, network, now)

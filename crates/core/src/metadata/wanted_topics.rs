@@ -158,7 +158,8 @@ impl WantedTopics {
     pub(super) fn mark_in_flight(&mut self, topics: &[Arc<str>]) {
         for topic in topics {
             if let Some(pending) = self.pending.get_mut(topic) {
-                (pending.fresh, pending.is_in_flight) = (false, true);
+                pending.fresh = false;
+                pending.is_in_flight = true;
             }
         }
     }

@@ -252,7 +252,8 @@ impl Sensors {
 
     /// Records the start of a poll of the application.
     pub fn begin_poll(&mut self) {
-        let (now, PollTimes { running, began_at, ended_at }) = (self.now(), self.polls);
+        let now = self.now();
+        let PollTimes { running, began_at, ended_at } = self.polls;
         self.polls = PollTimes { running: running + 1, began_at: Some(now), ended_at };
         if let Some(began_at) = began_at.filter(|at| *at < now) {
             let in_poll = if running > 0 { now } else { ended_at } - began_at;

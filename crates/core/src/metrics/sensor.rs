@@ -73,7 +73,8 @@ pub(super) struct SampleClock {
 
 impl SampleClock {
     pub(super) fn new(window: Duration, samples: u32) -> Self {
-        let (now, window) = (Instant::ORIGIN, window.max(Duration::from_millis(1)));
+        let now = Instant::ORIGIN;
+        let window = window.max(Duration::from_millis(1));
         Self { now, current: now, oldest: now, window, samples }
     }
 
@@ -110,7 +111,8 @@ impl Sample {
     const EMPTY: Self = Self { count: 0.0, sum: 0.0, min: f64::NAN, max: f64::NAN };
 
     fn merge(self, other: Self) -> Self {
-        let (min, max) = (self.min.min(other.min), self.max.max(other.max));
+        let min = self.min.min(other.min);
+        let max = self.max.max(other.max);
         Self { count: self.count + other.count, sum: self.sum + other.sum, min, max }
     }
 }

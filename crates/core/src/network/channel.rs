@@ -57,7 +57,8 @@ impl Channel {
 
     /// Adds a request to those in flight. Returns the command that writes it to the socket.
     pub(super) fn transmit(&mut self, request: InFlightRequest, frame: Frame) -> Command {
-        let (notify, is_handshake) = (!request.expects_response, request.is_handshake());
+        let notify = !request.expects_response;
+        let is_handshake = request.is_handshake();
         self.in_flight.push(request);
         Command::Transmit { connection: self.id, frame, notify, is_handshake }
     }
@@ -182,7 +183,8 @@ impl InFlightRequests {
         let is_discarded =
             correlation_id >= 0 && !is_awaited && distance(correlation_id) <= distance(*last);
         if is_discarded {
-            (*first, self.last_discarded) = (correlation_id, Some(correlation_id));
+            *first = correlation_id;
+            self.last_discarded = Some(correlation_id);
         }
         is_discarded
     }

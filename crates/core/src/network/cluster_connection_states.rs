@@ -150,10 +150,11 @@ impl ClusterConnectionStates {
     pub(super) fn check_invariants(&self) {
         let mut sockets = BTreeMap::new();
         for (node, connection) in self.iter() {
-            let (state, channel, race) =
-                (&connection.state, &connection.channel, &connection.addresses.race);
-            let (is_ready, is_connecting) =
-                (*state == ConnectionState::Ready, *state == ConnectionState::Connecting);
+            let state = &connection.state;
+            let channel = &connection.channel;
+            let race = &connection.addresses.race;
+            let is_ready = *state == ConnectionState::Ready;
+            let is_connecting = *state == ConnectionState::Connecting;
             let is_in_setup = is_connecting || *state == ConnectionState::CheckingApiVersions;
             let mut requests = channel.iter().flat_map(|channel| channel.in_flight.iter());
             assert_eq!(

@@ -149,7 +149,8 @@ impl ConnectRace {
     /// Ends the race. The caller closes the returned sockets. Addresses that were not tried remain
     /// for the next race.
     pub(super) fn end(&mut self) -> Vec<ConnectionId> {
-        (self.next_at, self.retry_connection) = (None, None);
+        self.next_at = None;
+        self.retry_connection = None;
         self.attempts.drain(..).map(|(connection, _)| connection).collect()
     }
 }

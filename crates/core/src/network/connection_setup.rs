@@ -81,12 +81,14 @@ impl ConnectionSetup {
 
     /// Handles a connected socket. Later failures do not count as failed connects.
     pub(super) fn note_connected(&mut self, handshake_deadline: Instant) {
-        (self.failed_connects, self.deadline) = (0, Some(handshake_deadline));
+        self.failed_connects = 0;
+        self.deadline = Some(handshake_deadline);
     }
 
     /// Handles a completed handshake. Only this resets the reconnect backoff.
     pub(super) fn note_ready(&mut self) {
-        (self.failed_attempts, self.deadline) = (0, None);
+        self.failed_attempts = 0;
+        self.deadline = None;
     }
 
     /// Handles the end of a connection or attempt. Starts the backoff, unless the client no longer
@@ -98,7 +100,8 @@ impl ConnectionSetup {
         rng: &mut SmallRng,
         now: Instant,
     ) {
-        (self.reconnect_at, self.deadline) = (now, None);
+        self.reconnect_at = now;
+        self.deadline = None;
         if is_wanted {
             self.reconnect_at += backoffs.reconnect.after(self.failed_attempts, rng);
             self.failed_attempts = self.failed_attempts.saturating_add(1);

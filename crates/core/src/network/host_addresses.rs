@@ -30,7 +30,8 @@ pub(super) struct HostAddresses {
 impl HostAddresses {
     /// Handles the end of a DNS lookup, whatever its result.
     pub(super) fn note_lookup(&mut self, now: Instant) {
-        (self.is_resolving, self.next_lookup_at) = (false, now + LOOKUP_INTERVAL);
+        self.is_resolving = false;
+        self.next_lookup_at = now + LOOKUP_INTERVAL;
     }
 
     /// Returns when the name of a silent host may be looked up again.

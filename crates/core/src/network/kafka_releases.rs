@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn connections_64_unsupported_request_names_the_release_that_it_needs() {
-        let (none, range) = (VersionRange::EMPTY, VersionRange::new);
+        let none = VersionRange::EMPTY;
+        let range = VersionRange::new;
         for (api, broker, client, expected) in [
             (
                 ApiKey::ListTransactions,

@@ -249,7 +249,8 @@ fn after_error(
     policy: Policy,
 ) -> (BatchState, Action) {
     let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
-    let (guarantee, has_retries) = (policy.guarantee, attempts <= policy.retries);
+    let guarantee = policy.guarantee;
+    let has_retries = attempts <= policy.retries;
     // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A
     // transaction fails with its first invalid record anyway. And without an ordering guarantee,
     // later batches would overtake the valid records (behaviours accumulator_67, accumulator_69).

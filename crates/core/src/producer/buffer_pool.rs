@@ -145,7 +145,8 @@ impl BufferPool {
         expected: usize,
         account: QueueId,
     ) -> Option<Reservation> {
-        let (needed, expected) = (self.charge_for(needed), self.charge_for(expected));
+        let needed = self.charge_for(needed);
+        let expected = self.charge_for(expected);
         let mut state = self.state.lock();
         let bytes = needed.max(state.room_ahead(expected, 0, account, self.total));
         let taken = state.take(bytes, account, self.share);
@@ -243,8 +244,8 @@ impl BufferPool {
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
-        let (waiters, parked) =
-            (std::mem::take(&mut state.waiters), std::mem::take(&mut state.parked));
+        let waiters = std::mem::take(&mut state.waiters);
+        let parked = std::mem::take(&mut state.parked);
         self.waiting.store(0, Ordering::Relaxed);
         let all = waiters.iter().chain(&parked);
         let wakers: Vec<Waker> =
@@ -274,7 +275,8 @@ impl BufferPool {
         state.unpark_freed();
         // The free memory may suffice for several waiters.
         while let Some(front) = state.next_waiter(self.share) {
-            let (needed, account) = (front.needed, front.account);
+            let needed = front.needed;
+            let account = front.account;
             if !state.may_hold(needed, account, self.share) {
                 let Some(front) = state.waiters.pop_front() else {
                     bug!("the next waiter is not in the queue");
@@ -587,7 +589,8 @@ impl Future for MemoryWait {
             }
             WaiterState::Again => {
                 *state = WaiterState::Gone;
-                let (pool, account) = (Arc::clone(&self.pool), self.waiter.account);
+                let pool = Arc::clone(&self.pool);
+                let account = self.waiter.account;
                 Poll::Ready(Ok(Reservation { pool, bytes: 0, account }))
             }
             WaiterState::Closed | WaiterState::Gone => Poll::Ready(Err(PoolClosed)),

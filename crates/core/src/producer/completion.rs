@@ -164,7 +164,9 @@ impl BatchCompletion {
             Outcome::Acknowledged { .. } | Outcome::Split(_) => None,
             Outcome::Failed(error) => Some(error.clone()),
             Outcome::Refused { code, records } => {
-                let (topic, partition, code) = (Arc::clone(&self.topic), self.partition(), *code);
+                let topic = Arc::clone(&self.topic);
+                let partition = self.partition();
+                let code = *code;
                 let place = records.binary_search_by_key(&index, |(refused, _)| *refused);
                 Some(match place.ok().and_then(|place| records.get(place)) {
                     Some((_, message)) => {
@@ -237,7 +239,8 @@ impl Delivery {
     /// The batch that has the record now, after all splits.
     #[inline]
     fn current_batch(&self) -> &BatchCompletion {
-        let (mut batch, mut index) = (&self.completion, self.index);
+        let mut batch = &self.completion;
+        let mut index = self.index;
         while let Some(Outcome::Split(pieces)) = batch.outcome.get()
             && let Some(piece) = piece_of(pieces, index)
         {
@@ -383,9 +386,11 @@ impl IncompleteBatches {
 
     fn open_after(self: &Arc<Self>, topic: Arc<str>, partition: i32, attempts: u32) -> Completer {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let (outcome, wakers) = (OnceLock::new(), Mutex::default());
+        let outcome = OnceLock::new();
+        let wakers = Mutex::default();
         let attempts = AtomicU32::new(attempts);
-        let (records, unseen) = (AtomicU32::new(0), Arc::clone(&self.unseen));
+        let records = AtomicU32::new(0);
+        let unseen = Arc::clone(&self.unseen);
         let completion = Arc::new(BatchCompletion {
             topic,
             partition,

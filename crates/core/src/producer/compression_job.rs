@@ -165,7 +165,8 @@ mod tests {
             let job = BatchCompression::new(QueueId(0), batch, codec, None);
             let (_, _, result) = job.finish();
             let (batch, memory) = result.expect("a known level");
-            let (held, charged) = (batch.into_buffer().capacity(), memory.bytes());
+            let held = batch.into_buffer().capacity();
+            let charged = memory.bytes();
             assert!(held <= charged + 64, "{codec:?}: {held} bytes held, {charged} charged");
         }
         assert_eq!(pool.free(), pool.total());

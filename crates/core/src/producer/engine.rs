@@ -126,7 +126,8 @@ impl ProducerEngine {
         if config.partitioner_round_robin {
             accumulator.set_policy(PartitionPolicy::RoundRobin);
         } else if config.partitioner_rack_aware {
-            let (rack, metadata) = (config.rack.clone(), client.metadata().clone());
+            let rack = config.rack.clone();
+            let metadata = client.metadata().clone();
             accumulator.set_policy(PartitionPolicy::LocalRack { rack, metadata });
         }
         let transactions = config
@@ -156,7 +157,8 @@ impl ProducerEngine {
             "transactional_id",
             config.transactional_id.as_deref().unwrap_or_default(),
         );
-        let (pool, metadata) = (Arc::clone(accumulator.pool()), client.metadata().clone());
+        let pool = Arc::clone(accumulator.pool());
+        let metadata = client.metadata().clone();
         let engine =
             engine.with_metrics(MetricsRole::Producer, &config.client, seed, move |sensors| {
                 producer_metrics::probe(&pool, &metadata, sensors);

@@ -104,7 +104,8 @@ impl RequestManager<ProducerState> for IdempotenceManager {
         match response.error_code {
             ErrorCode::NONE => {
                 self.request = None;
-                let (id, epoch) = (response.producer_id, response.producer_epoch);
+                let id = response.producer_id;
+                let epoch = response.producer_epoch;
                 turn.state.set_identity(ProducerIdentity { id, epoch });
                 self.unconfirmed_source =
                     completion.node.map(|node| node.id).filter(|id| self.is_early && *id < 0);
@@ -117,7 +118,8 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             // The permission may be granted later, so only the queued records fail (behaviour
             // idempotence_35).
             code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                (turn.state.is_identity_refused, turn.poll_again) = (true, true);
+                turn.state.is_identity_refused = true;
+                turn.poll_again = true;
                 turn.client.retry(completion, code, turn.now);
             }
             code => {

@@ -180,7 +180,9 @@ impl OpenBatch {
             bug!("cannot decode an open batch to cut it");
             return vec![self];
         };
-        let (mut batches, mut pieces, mut first) = (Vec::new(), Vec::new(), 0);
+        let mut batches = Vec::new();
+        let mut pieces = Vec::new();
+        let mut first = 0;
         for mut builder in parts {
             builder.shrink_to(builder.len());
             let completer = self.completer.piece();

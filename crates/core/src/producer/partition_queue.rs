@@ -181,7 +181,8 @@ impl PartitionQueue {
             state.max_batch = self.max_batch;
         }
         self.close_open(state, batch.appended_at.first);
-        (state.open, state.can_grow) = (Some(batch), true);
+        state.open = Some(batch);
+        state.can_grow = true;
         !std::mem::replace(&mut state.listed, true)
     }
 
@@ -533,7 +534,8 @@ mod tests {
             if self.queue.append(&mut state, &record, 0, needed).is_some() {
                 return true;
             }
-            let (size, expected) = (BATCH_HEADER_LEN + needed, state.last_batch);
+            let size = BATCH_HEADER_LEN + needed;
+            let expected = state.last_batch;
             let memory = self.pool.try_reserve_batch(size, expected, self.queue.id);
             let Some(memory) = memory else { return false };
             let completer = self.incomplete.open("t".into(), 0);
@@ -546,7 +548,8 @@ mod tests {
         fn check(&self) {
             let state = self.queue.lock();
             for batch in state.full.iter().chain(&state.open) {
-                let (held, charged) = (batch.builder.capacity(), batch.memory.bytes());
+                let held = batch.builder.capacity();
+                let charged = batch.memory.bytes();
                 assert!(held <= charged + SURPLUS, "{held} bytes held, {charged} charged");
             }
         }

@@ -263,7 +263,8 @@ impl PartitionSequence {
         self.former_topics.push((topic_id, identity, self.next));
         for batch in waiting {
             if let Some(sequence) = batch.sequence {
-                let (attempted_epoch, state) = (batch.attempted_epoch, batch.state());
+                let attempted_epoch = batch.attempted_epoch;
+                let state = batch.state();
                 batch.former_sequences.push(FormerTopicSequence {
                     topic_id,
                     sequence,
@@ -297,7 +298,8 @@ impl PartitionSequence {
             };
             let former = batch.former_sequences.remove(place);
             batch.sequence = Some(former.sequence);
-            (batch.attempted_topic, batch.attempted_epoch) = (id, former.attempted_epoch);
+            batch.attempted_topic = id;
+            batch.attempted_epoch = former.attempted_epoch;
             batch.apply(BatchEvent::TopicRestored(former.state), policy);
         }
     }
@@ -321,8 +323,8 @@ impl PartitionSequence {
         {
             return;
         }
-        let (former_topic_id, acknowledgement) =
-            (self.former_topic_id.take(), self.last_acknowledgement.take());
+        let former_topic_id = self.former_topic_id.take();
+        let acknowledgement = self.last_acknowledgement.take();
         match (former_topic_id, acknowledgement) {
             (Some(former), _) => self.save_former_sequence(former, waiting, policy),
             (None, Some(acknowledgement)) => {
@@ -333,8 +335,10 @@ impl PartitionSequence {
         if let Some(identity) = self.identity.take() {
             state.bump(identity);
         }
-        (self.unresolved, self.leader_check) = (None, None);
-        (self.next, self.was_sent_by_name) = (0, false);
+        self.unresolved = None;
+        self.leader_check = None;
+        self.next = 0;
+        self.was_sent_by_name = false;
         for batch in &mut *waiting {
             batch.sequence = None;
         }
@@ -352,7 +356,8 @@ fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64, policy: P
         if batch.order >= order {
             return true;
         }
-        let (topic, partition) = (Arc::clone(batch.completion().topic()), batch.completion().partition());
+        let topic = Arc::clone(batch.completion().topic());
+        let partition = batch.completion().partition();
         if batch.apply(BatchEvent::Overtaken, policy) != Action::Fail {
             tracing::warn!(%topic, partition, "a batch is written after later ones: the leader had lost the producer's state");
             return true;

@@ -64,7 +64,8 @@ impl PartitionState {
         batch.attempts = batch.attempts.saturating_add(1);
         batch.completion().note_sent();
         if !(batch.is_in_doubt() && self.has_stale_leader_epoch(&batch)) {
-            (batch.attempted_topic, batch.attempted_epoch) = (self.topic_id, self.leader_epoch);
+            batch.attempted_topic = self.topic_id;
+            batch.attempted_epoch = self.leader_epoch;
         }
         // Several batches in flight stay in order only because the leader rejects a batch that
         // follows a missing one. A leader without state for this producer does not do that. If it
@@ -174,7 +175,8 @@ impl PartitionState {
                 pieces.into_iter().for_each(|piece| self.requeue(piece));
             }
             Err(error) => {
-                let (topic, partition) = (Arc::clone(&self.queue.topic), self.queue.partition);
+                let topic = Arc::clone(&self.queue.topic);
+                let partition = self.queue.partition;
                 let cause =
                     format!("the batch is too large for the broker and cannot be split: {error}")
                         .into();
@@ -239,8 +241,8 @@ impl AttemptResult {
 
     /// The result for the records, if the batch ends with this attempt.
     fn for_records(&self, batch: &ProducerBatch, action: Action) -> Outcome {
-        let (topic, partition) =
-            (|| Arc::clone(batch.completion().topic()), batch.completion().partition());
+        let topic = || Arc::clone(batch.completion().topic());
+        let partition = batch.completion().partition();
         Outcome::Failed(match self {
             &Self::Acknowledged { base_offset, log_append_time } => {
                 return Outcome::Acknowledged { base_offset, log_append_time };
@@ -250,7 +252,8 @@ impl AttemptResult {
                 return Outcome::Acknowledged { base_offset: None, log_append_time: None };
             }
             Self::Error { response, .. } => {
-                let (code, records) = (response.error_code, invalid_records(batch, response));
+                let code = response.error_code;
+                let records = invalid_records(batch, response);
                 if !records.is_empty() {
                     return Outcome::Refused { code, records: records.into_iter().collect() };
                 }
@@ -279,7 +282,8 @@ fn retry_pause(
     code: Option<ErrorCode>,
     context: &AttemptContext<'_>,
 ) -> Duration {
-    let (policy, retries) = (context.policy, batch.attempts.saturating_sub(1));
+    let policy = context.policy;
+    let retries = batch.attempts.saturating_sub(1);
     // The clone gives all batches of a request the same jitter, so that they are sent again in one
     // request.
     let usual = context.backoff.clone().after(retries);

@@ -279,7 +279,8 @@ impl ProducerBatch {
             codec => builder.compress(codec, level, Vec::new())?,
         };
         body.shrink_to_fit();
-        let (valid, failed) = (self.completer.piece(), self.completer.piece());
+        let valid = self.completer.piece();
+        let failed = self.completer.piece();
         valid.set_records(body.record_count());
         failed.set_records(self.records - body.record_count());
         let mut runs: Vec<Piece> = Vec::new();

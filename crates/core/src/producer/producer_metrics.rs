@@ -13,8 +13,9 @@ pub(super) fn record_request<'a>(
 ) {
     let mut all_records = 0.0;
     for batch in batches {
-        let (records, size, original) =
-            (f64::from(batch.records), batch.size() as f64, batch.original_sizes());
+        let records = f64::from(batch.records);
+        let size = batch.size() as f64;
+        let original = batch.original_sizes();
         let values = [
             Some((SensorId::RecordsSent, records)),
             Some((SensorId::BatchSize, size)),

@@ -207,7 +207,8 @@ mod tests {
             TopicInfo::new("t".into(), Uuid::ZERO, false, partitions)
         };
         let mut queues = AllQueues::new(&ProducerConfig::default(), 1, 0);
-        let (small, large) = (topic(1), topic(3));
+        let small = topic(1);
+        let large = topic(3);
         let old_table = queues.topic(&small);
         assert!(queues.all().is_empty(), "queues are created for the first record");
         let of_new = queues.queue(&large, 0).expect("a partition of it");

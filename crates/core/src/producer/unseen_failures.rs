@@ -136,7 +136,8 @@ impl UnseenFailures {
 
 impl TopicFailures {
     fn warn(&mut self, topic: &str) {
-        let (records, error) = (std::mem::take(&mut self.records), &self.last_error);
+        let records = std::mem::take(&mut self.records);
+        let error = &self.last_error;
         tracing::warn!(topic, records, %error, "records were not delivered, and no caller awaited their delivery");
     }
 }
@@ -183,7 +184,8 @@ mod tests {
             let completer = incomplete.open("t".into(), 0);
             completer.set_records(5);
             let delivery = |index| Delivery::new(Arc::clone(completer.completion()), index, 0);
-            let (mut read, dropped) = (delivery(0), delivery(1));
+            let mut read = delivery(0);
+            let dropped = delivery(1);
             completer.complete(outcome);
             assert_eq!(unseen(&incomplete), expected[0], "records whose delivery was dropped");
             assert!(read.result().is_some() && read.result().is_some());
@@ -220,7 +222,8 @@ mod tests {
 
     #[test]
     fn each_topic_is_logged_once_a_second() {
-        let (failures, start) = (UnseenFailures::default(), Instant::from_millis(5_000));
+        let failures = UnseenFailures::default();
+        let start = Instant::from_millis(5_000);
         assert_eq!(failures.warn(start), Instant::FAR_FUTURE);
         failures.add(&"t".into(), 1, ProduceError::Closed);
         assert_eq!(failures.warn(start), start + WARN_INTERVAL);

@@ -240,9 +240,10 @@ pub(crate) type FetchedOffsets =
 macro_rules! offsets_of_topic {
     ($name:expr, $partitions:expr) => {
         of_topic($name, $partitions, |entry| {
-            let (offset, epoch) = (entry.committed_offset, entry.committed_leader_epoch);
-            let (leader_epoch, metadata) =
-                ((epoch >= 0).then_some(epoch), entry.metadata.unwrap_or_default());
+            let offset = entry.committed_offset;
+            let epoch = entry.committed_leader_epoch;
+            let leader_epoch = (epoch >= 0).then_some(epoch);
+            let metadata = entry.metadata.unwrap_or_default();
             let found =
                 (offset >= 0).then_some(OffsetAndMetadata { offset, leader_epoch, metadata });
             (
@@ -301,8 +302,10 @@ mod tests {
 
     #[test]
     fn name_with_two_ids_is_ambiguous() {
-        let (t, u): (Arc<str>, Arc<str>) = ("t".into(), "u".into());
-        let (old, new) = (Uuid([1; 16]), Uuid([2; 16]));
+        let t: Arc<str> = "t".into();
+        let u: Arc<str> = "u".into();
+        let old = Uuid([1; 16]);
+        let new = Uuid([2; 16]);
         let topics =
             [(&t, old), (&t, Uuid::ZERO), (&t, new), (&u, Uuid::ZERO), (&u, old), (&u, old)];
         assert!(TopicIds::ambiguous(topics.into_iter()).iter().eq([&t]));

@@ -31,7 +31,8 @@ fn large(bytes: usize) -> String {
 
 /// The time until the next produce request.
 fn until_sent(test: &mut Test) -> Duration {
-    let (start, before) = (test.harness.now, test.produce_requests());
+    let start = test.harness.now;
+    let before = test.produce_requests();
     test.harness.run_until(secs(100), |harness| harness.peer.count(ApiKey::Produce) > before);
     test.harness.now - start
 }
@@ -333,7 +334,8 @@ fn accumulator_25_only_a_new_partition_has_a_short_backoff() {
     test.harness.peer.cluster.partition("t", 0).epoch = 0;
     let [first, second] = ["a", "b"].map(|value| {
         test.fault(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
-        let (delivery, start) = (test.send(0, value), test.harness.now);
+        let delivery = test.send(0, value);
+        let start = test.harness.now;
         test.outcome(delivery).expect("written");
         test.harness.now - start
     });

@@ -74,7 +74,8 @@ fn records_cost_no_allocation_in_the_steady_state() {
     let record = Record::to("t").value(&value).headers(&headers);
     let keyed = record.key("some key");
     let mut deliveries: Vec<Delivery> = Vec::with_capacity(RECORDS);
-    let (mut allocations, mut batches) = (0, 0);
+    let mut allocations = 0;
+    let mut batches = 0;
     for round in 0..4 {
         let before_batches = test.shared.accumulator().incomplete_batches();
         let before = COUNT.with(Cell::get);
@@ -107,7 +108,8 @@ fn records_cost_no_allocation_in_the_steady_state() {
 #[test]
 fn records_in_a_transaction_cost_no_further_allocation() {
     let allocations_of = |test: &mut Test| {
-        let (topic, record) = (test.topic(), Record::to("t").partition(0).value(&[b'v'; 100]));
+        let topic = test.topic();
+        let record = Record::to("t").partition(0).value(&[b'v'; 100]);
         let before = COUNT.with(Cell::get);
         for _ in 0..RECORDS {
             test.shared
@@ -119,13 +121,14 @@ fn records_in_a_transaction_cost_no_further_allocation() {
         test.harness.advance(ms(100));
         allocations
     };
-    let (mut plain, mut transactional) =
-        (Test::new(config(), 3, &[1, 2, 3]), TransactionTest::ready(2));
+    let mut plain = Test::new(config(), 3, &[1, 2, 3]);
+    let mut transactional = TransactionTest::ready(2);
     for round in 0..3 {
         transactional.begin();
         // The buffers grow in other steps, because the batches of a transaction are cut at other
         // sizes.
-        let (with, without) = (allocations_of(&mut transactional), allocations_of(&mut plain));
+        let with = allocations_of(&mut transactional);
+        let without = allocations_of(&mut plain);
         assert!(with <= without + 16, "round {round}: {with} allocations instead of {without}");
         transactional.commit().expect("committed");
     }
@@ -201,7 +204,8 @@ fn metrics_06_reading_each_second_costs_nothing_per_record() {
         );
         // The simulated log allocates for each record.
         test.harness.peer.script(ApiKey::Produce, |_, _| Reply::Nothing);
-        let (topic, before) = (test.topic(), COUNT.with(Cell::get));
+        let topic = test.topic();
+        let before = COUNT.with(Cell::get);
         for second in 1..=10 {
             (0..records).for_each(|_| drop(test.send_to(&topic, 0, "v")));
             test.harness.advance(ms(1000));

@@ -287,7 +287,8 @@ fn security_31_one_refusing_broker_delays_only_its_partition() {
     // The refusal arrives long before the first success.
     test.harness.peer.broker(2).delay = ms(400);
     wait_for_topic(&mut test, secs(5)).unwrap();
-    let (held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
+    let held_up = test.send(0, "held up");
+    let other = test.send(1, "other");
     test.outcome(other).unwrap();
     assert!(test.harness.now < spread_at);
     test.outcome(held_up).unwrap();
@@ -299,7 +300,8 @@ fn security_31_old_refusal_does_not_count_in_a_later_outage() {
     let spread_at = crate::support::START + secs(30);
     let mut test =
         producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
-    let (held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
+    let held_up = test.send(0, "held up");
+    let other = test.send(1, "other");
     test.outcome(other).unwrap();
     test.harness.advance(spread_at - test.harness.now);
     // Broker 2 dies before the client has learned that broker 1 accepts it.
@@ -430,12 +432,13 @@ fn security_31_long_refusal_of_one_broker_does_not_delay_a_reconnect_to_another(
     let mut config = crate::support::producer::config();
     config.set("delivery.timeout.ms", "600000").expect("valid");
     let mut test = producer_with(config, 2, Duration::ZERO, |request| request.broker == 1);
-    let (_held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
+    let _held_up = test.send(0, "held up");
+    let other = test.send(1, "other");
     test.outcome(other).unwrap();
     test.harness.advance(secs(200));
 
-    let (restarted_at, mut watch) =
-        (test.harness.now, AuthenticationWatch::new(test.shared.metadata()));
+    let restarted_at = test.harness.now;
+    let mut watch = AuthenticationWatch::new(test.shared.metadata());
     test.harness.disconnect(2, "restart");
     let delivery = test.send(1, "after the restart");
     test.outcome(delivery).unwrap();

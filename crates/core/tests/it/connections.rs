@@ -75,7 +75,8 @@ fn attempt_gaps(
     harness: &mut crate::support::Harness<Bare>,
     time: std::time::Duration,
 ) -> Vec<std::time::Duration> {
-    let (end, mut starts) = (harness.now + time, Vec::new());
+    let end = harness.now + time;
+    let mut starts = Vec::new();
     harness.engine.changes.clear();
     while harness.step(end) {
         if harness.engine.changes.drain(..).any(|change| change.change == StateChange::Connecting) {
@@ -106,7 +107,8 @@ fn connections_15_setup_timeout_grows_after_failed_connects() {
 #[test]
 fn connections_15_setup_timeout_of_zero_grows_too() {
     let mut config = config(1);
-    (config.connection_setup_timeout, config.reconnect_backoff) = (ms(0), ms(0));
+    config.connection_setup_timeout = ms(0);
+    config.reconnect_backoff = ms(0);
     let mut harness = Bare::harness(1, &config);
     harness.engine.wanted = vec![1];
     harness.advance(secs(1));

@@ -204,7 +204,8 @@ fn field_09_lagging_broker_does_not_restore_the_old_leader() {
         let mut response = cluster.metadata(&request.decode());
         if responses % 2 == 1 {
             let partition = &mut response.topics[0].partitions[0];
-            (partition.leader_id, partition.leader_epoch) = (1, 0);
+            partition.leader_id = 1;
+            partition.leader_epoch = 0;
         }
         request.respond(&response)
     });

@@ -116,7 +116,8 @@ fn consumer_46_subscription_survives_the_coordinator() {
             member.owned.sort();
             let sent = encode_subscription(&member, assignor).expect("short names");
             assert_eq!(sent[..2], [0, 3], "the newest version");
-            let (id, instance_id) = (member.id.clone(), member.instance_id.clone());
+            let id = member.id.clone();
+            let instance_id = member.instance_id.clone();
             let read =
                 decode_subscription(id, instance_id, &sent, assignor).expect("a subscription");
             assert_eq!(read, member);
@@ -190,7 +191,8 @@ fn check_sticky(
             return assert_valid_and_balanced(&members, sizes, &assigned);
         }
         for member in &mut members {
-            (member.owned, member.generation) = (assigned[&member.id].clone(), Some(9));
+            member.owned = assigned[&member.id].clone();
+            member.generation = Some(9);
             if member.id.ends_with("eager") {
                 member.owned.clear();
             }
@@ -243,7 +245,8 @@ fn consumer_90_sticky_ends_balanced_in_random_groups() {
         let mut rng = SmallRng::seed_from_u64(seed);
         let names: Vec<Arc<str>> =
             ["a", "b", "c"][..rng.random_range(2..=3)].iter().map(|&n| n.into()).collect();
-        let (owners, is_disorderly) = (rng.random_range(2..6), rng.random_bool(0.25));
+        let owners = rng.random_range(2..6);
+        let is_disorderly = rng.random_bool(0.25);
         // Owners of one topic and new members with several make a partition move more than once.
         let mut members = Vec::from_iter((0..owners + rng.random_range(0..5)).map(|index| {
             GroupMember {

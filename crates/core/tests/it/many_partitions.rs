@@ -67,7 +67,8 @@ fn assert_written(test: &mut Test, sent: Vec<Delivery>) {
 fn moving_batches_to_new_leaders_is_linear() {
     assert_linear(|test, partitions| {
         let broker = test.harness.peer.broker(1);
-        (broker.silent, broker.reach) = (true, Reach::BlackHole);
+        broker.silent = true;
+        broker.reach = Reach::BlackHole;
         let sent = send_to_all(test, partitions);
         move_all(test, partitions);
         assert_written(test, sent);

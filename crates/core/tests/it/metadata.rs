@@ -139,7 +139,8 @@ fn metadata_05_lower_epoch_is_rejected_until_it_is_repeated() {
     assert_eq!(pure.leader("t", 0), (Some(1), Some(5)));
     // A broker that lags behind returns an older leader. The client requests the topic again after
     // each such response.
-    (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (2, 4);
+    pure.cluster.partition("t", 0).leader = 2;
+    pure.cluster.partition("t", 0).epoch = 4;
     pure.metadata.request_update(RefreshReason::Requested);
     for _ in 0..4 {
         pure.refresh();
@@ -154,8 +155,8 @@ fn metadata_05_lower_epoch_is_rejected_until_it_is_repeated() {
 fn metadata_05_current_epoch_resets_the_count_of_older_ones() {
     let mut pure = Pure::with_topic(3, "t", &[1]);
     for (leader, epoch) in [(1, 5), (2, 4), (2, 4), (1, 5), (2, 4), (2, 4), (2, 4), (2, 4)] {
-        (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) =
-            (leader, epoch);
+        pure.cluster.partition("t", 0).leader = leader;
+        pure.cluster.partition("t", 0).epoch = epoch;
         pure.metadata.request_update(RefreshReason::Requested);
         pure.refresh();
         assert_eq!(pure.leader("t", 0), (Some(1), Some(5)));
@@ -181,7 +182,8 @@ fn metadata_05_lower_epoch_is_accepted_with_a_new_topic_id() {
 #[test]
 fn metadata_05_unknown_topic_id_needs_a_second_response() {
     let mut pure = Pure::with_topic(3, "t", &[1]);
-    let (current, stale) = (pure.cluster.topic("t").id, pure.cluster.create("t", &[1]).id);
+    let current = pure.cluster.topic("t").id;
+    let stale = pure.cluster.create("t", &[1]).id;
     for id in [stale, current, stale, current] {
         pure.cluster.topic("t").id = id;
         pure.metadata.request_update(RefreshReason::Requested);
@@ -216,11 +218,13 @@ fn metadata_05_former_topic_id_is_rejected_until_it_is_repeated() {
 #[test]
 fn metadata_05_below_version_9_epochs_are_ignored() {
     let mut pure = Pure::with_topic(3, "t", &[1]);
-    (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (1, 5);
+    pure.cluster.partition("t", 0).leader = 1;
+    pure.cluster.partition("t", 0).epoch = 5;
     pure.metadata.request_update(RefreshReason::Requested);
     pure.refresh_in(8);
     assert_eq!(pure.leader("t", 0), (Some(1), None));
-    (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (2, 4);
+    pure.cluster.partition("t", 0).leader = 2;
+    pure.cluster.partition("t", 0).epoch = 4;
     pure.metadata.request_update(RefreshReason::Requested);
     pure.refresh_in(8);
     assert_eq!(
@@ -243,7 +247,8 @@ fn metadata_06_newer_epoch_invalidates_the_leader() {
     // A response that is older than the seen epoch does not bring the old leader back.
     pure.refresh();
     assert_eq!(pure.leader("t", 0), (None, Some(3)));
-    (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (2, 3);
+    pure.cluster.partition("t", 0).leader = 2;
+    pure.cluster.partition("t", 0).epoch = 3;
     pure.refresh();
     assert_eq!(pure.leader("t", 0), (Some(2), Some(3)));
 }
@@ -518,7 +523,8 @@ fn metadata_16_readers_see_one_consistent_snapshot() {
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let reader = || {
-            let (mut newest, mut seen) = (0, BTreeSet::new());
+            let mut newest = 0;
+            let mut seen = BTreeSet::new();
             while !done.load(Ordering::Acquire) {
                 let view = handle.view();
                 let topic = view.cluster.topic("t").expect("never emptied");

@@ -25,12 +25,14 @@ use crate::support::{Peer, Reach, Reply, ms, secs};
 /// Kills a broker's host: open connections get no responses, and new connections hang.
 fn host_down(test: &mut Test, broker: i32) {
     let broker = test.harness.peer.broker(broker);
-    (broker.silent, broker.reach) = (true, Reach::BlackHole);
+    broker.silent = true;
+    broker.reach = Reach::BlackHole;
 }
 
 fn host_up(test: &mut Test, broker: i32) {
     let broker = test.harness.peer.broker(broker);
-    (broker.silent, broker.reach) = (false, Reach::Accepts);
+    broker.silent = false;
+    broker.reach = Reach::Accepts;
 }
 
 /// Three brokers, each the leader of one partition of `t`. All are connected.
@@ -210,7 +212,8 @@ fn unhealthy_36_returning_leader_writes_no_duplicates() {
 fn unhealthy_36_leader_with_an_older_epoch_can_acknowledge_but_not_deny() {
     let lead = |test: &mut Test, leader: i32, epoch: i32| {
         let partition = test.harness.peer.cluster.partition("t", 2);
-        (partition.leader, partition.epoch) = (leader, epoch);
+        partition.leader = leader;
+        partition.epoch = epoch;
         for _ in 0..20 {
             test.shared.metadata().request_update(RefreshReason::Requested);
             test.harness.advance(secs(2));
@@ -250,14 +253,16 @@ fn unhealthy_36_gap_reported_by_a_former_leader_is_ignored() {
     // Broker 1 was the leader in epoch 1, and broker 3 is the leader again in epoch 2. Broker 1
     // does not know this yet, and broker 2 learns it late.
     let partition = test.harness.peer.cluster.partition("t", 2);
-    (partition.leader, partition.epoch) = (3, 2);
+    partition.leader = 3;
+    partition.epoch = 2;
     let is_informed = Rc::new(Cell::new(false));
     let knows = Rc::clone(&is_informed);
     test.harness.peer.script(ApiKey::Metadata, move |request, cluster| {
         let mut known = cluster.clone();
         if request.broker == 1 || !knows.get() {
             let partition = known.partition("t", 2);
-            (partition.leader, partition.epoch) = (1, 1);
+            partition.leader = 1;
+            partition.epoch = 1;
         }
         request.respond(&known.metadata(&request.decode()))
     });
@@ -601,7 +606,8 @@ fn unhealthy_39_unanswered_refresh_goes_to_the_next_broker() {
             assert!(!silent.contains(&request.broker), "each is asked once");
             Reply::AsUsual
         });
-        let (asked_at, before) = (test.harness.now, test.harness.engine.metadata().version());
+        let asked_at = test.harness.now;
+        let before = test.harness.engine.metadata().version();
         test.shared.metadata().request_update(RefreshReason::Requested);
         test.harness.run_until(secs(2), |harness| harness.engine.metadata().version() > before);
         assert_eq!(test.harness.now - asked_at, ms(501), "two silences and an answer");
@@ -619,7 +625,8 @@ fn unhealthy_41_silent_connection_costs_the_request_timeout() {
     for idempotence in [true, false] {
         let mut test = three(ProducerConfig { idempotence, ..config() });
         test.harness.peer.forget_connections_of(3);
-        let (sent_at, connects) = (test.harness.now, test.harness.peer.connects.len());
+        let sent_at = test.harness.now;
+        let connects = test.harness.peer.connects.len();
         let sent: Vec<Delivery> = ["a", "b", "c"].map(|value| test.send_now(2, value)).into();
         test.harness.advance(secs(29));
         assert_eq!(test.harness.peer.connects.len(), connects);
@@ -636,7 +643,8 @@ fn unhealthy_67_early_attempts_do_not_use_up_retries() {
     for (refusals, is_delivered) in [(10, true), (1_000, false)] {
         let mut test = three(ProducerConfig { retries: 1, ..config() });
         test.fault(Fault::WriteAndSwallow);
-        let (sent_at, sent) = (test.harness.now, test.send_now(2, "a"));
+        let sent_at = test.harness.now;
+        let sent = test.send_now(2, "a");
         test.harness.peer.cluster.move_leader("t", 2, 1);
         (0..refusals).for_each(|_| test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS)));
         assert_eq!(test.outcome(sent).is_ok(), is_delivered, "{}", test.transcript(2));
@@ -754,7 +762,8 @@ fn unhealthy_71_record_with_acks_0_awaits_an_earlier_response_and_is_written_onc
             .peer
             .script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
         test.shared.metadata().request_update(RefreshReason::Requested);
-        let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
+        let asked_at = test.harness.now;
+        let sent = test.send_now(0, "a");
         assert!(test.outcome(sent).is_ok());
         assert!((delay..delay + ms(50)).contains(&(test.harness.now - asked_at)));
         test.harness.advance(secs(60));

@@ -153,14 +153,14 @@ fn processing(attempts: u32) -> Stuck {
         max_dead_letters_in_a_row: None,
     };
     let mut policy = FailurePolicy::new(rules, Default::default(), 7);
-    let (mut history, mut now, mut retry_at) = (FailureHistory::default(), START, START);
+    let mut history = FailureHistory::default();
+    let mut now = START;
+    let mut retry_at = START;
     Box::new(move |time| {
         now += time;
         while retry_at <= now {
-            let (record, error) = (
-                (&TopicPartition::new("t", 0), 5),
-                Error::from_code(ErrorCode::NOT_ENOUGH_REPLICAS),
-            );
+            let record = (&TopicPartition::new("t", 0), 5);
+            let error = Error::from_code(ErrorCode::NOT_ENOUGH_REPLICAS);
             let step = match history.dead_letter() {
                 Some(_) => policy.note_failed_write(&mut history, record, error, retry_at),
                 None => policy.note_failure(
@@ -323,7 +323,8 @@ const PRODUCER_LOOPS: &[Loop] = &[
 fn warnings_during(seconds: u64, start: impl FnOnce() -> Stuck) -> Vec<(u64, String)> {
     let warnings = Warnings::default();
     let _guard = subscribe(warnings.clone());
-    let (mut stuck, mut logged) = (start(), Vec::new());
+    let mut stuck = start();
+    let mut logged = Vec::new();
     for second in 0..seconds {
         stuck(secs(1));
         logged.extend(warnings.0.lock().drain(..).map(|text| (second, text)));

@@ -29,7 +29,8 @@ pub(super) fn broker(
     observe: impl Fn(&PeerRequest, &mut FakeGroup) + Clone + 'static,
 ) -> (Peer, Rc<RefCell<FakeGroup>>) {
     use ApiKey::*;
-    let (mut peer, group) = (Peer::new(1), Rc::new(RefCell::new(FakeGroup::new(1))));
+    let mut peer = Peer::new(1);
+    let group = Rc::new(RefCell::new(FakeGroup::new(1)));
     peer.cluster.create("t", &[1, 1]);
     group.borrow_mut().logs.extend([0, 1].map(|id| (partition(id), RECORDS)));
     let of_members = [JoinGroup, SyncGroup, Heartbeat, ConsumerGroupHeartbeat, LeaveGroup];
@@ -37,7 +38,8 @@ pub(super) fn broker(
         .into_iter()
         .chain(of_members)
     {
-        let (group, observe) = (Rc::clone(&group), observe.clone());
+        let group = Rc::clone(&group);
+        let observe = observe.clone();
         peer.script(api, move |request, cluster| {
             let mut group = group.borrow_mut();
             observe(request, &mut group);
@@ -80,15 +82,18 @@ struct Changes {
 fn reader_gets_the_records_that_seeks_and_pauses_allow() {
     check(150, || {
         let mut settings = ConsumerConfig { client: config(1), ..Default::default() };
-        (settings.max_poll_records, settings.fetch_max_bytes) =
-            (pick(&[1, 3, 5]), pick(&[1, 1 << 20]));
+        settings.max_poll_records = pick(&[1, 3, 5]);
+        settings.fetch_max_bytes = pick(&[1, 1 << 20]);
         let (engine, handle) = ConsumerEngine::new(&settings, WallClock::starting_at(0), 7, START);
         let mut harness = Harness::new(engine, broker(|_, _| {}).0);
         handle.assign([0, 1].map(|id| (partition(id), StartAt::Offset(0))).into());
         harness.run_until(ms(100), |harness| harness.peer.count(ApiKey::Fetch) > 0);
 
-        let (changes, next) = (Rc::<Cell<Changes>>::default(), Rc::new(Cell::new([0, 0])));
-        let (consumer, seen, read) = (handle.clone(), Rc::clone(&changes), Rc::clone(&next));
+        let changes = Rc::<Cell<Changes>>::default();
+        let next = Rc::new(Cell::new([0, 0]));
+        let consumer = handle.clone();
+        let seen = Rc::clone(&changes);
+        let read = Rc::clone(&next);
         spawn(move || read_all(&consumer, &seen, &read));
         let consumer = handle.clone();
         spawn(move || {
@@ -118,7 +123,8 @@ fn read_all(consumer: &ConsumerHandle, changes: &Cell<Changes>, next: &Cell<[i64
         let fetched = fetched.unwrap();
         let id = fetched.partition.partition as usize;
         for_each_record(&fetched, is_stream, |offset| {
-            let (mut expected, after) = (next.get(), changes.get());
+            let mut expected = next.get();
+            let after = changes.get();
             // A poll returns its records at once, and a stream one by one.
             if id == 0 && (is_stream || offset == fetched.from) {
                 assert!(

@@ -77,8 +77,8 @@ impl Model {
         settings.set("auto.offset.reset", "earliest").unwrap();
         settings.set("retry.backoff.ms", "2").unwrap();
         settings.set("heartbeat.interval.ms", &heartbeat_interval.to_string()).unwrap();
-        (settings.auto_commit, settings.auto_offset_store) =
-            (style != Style::Stored, style != Style::Stored);
+        settings.auto_commit = style != Style::Stored;
+        settings.auto_offset_store = style != Style::Stored;
         settings.auto_commit_interval = pick(&[ms(1), secs(5), secs(5)]);
         let (engine, handle) =
             ConsumerEngine::new_member(&settings, WallClock::starting_at(0), 7, START);
@@ -138,8 +138,8 @@ fn check_request(
                 .into_iter()
                 .flat_map(|topic| topic.partitions)
             {
-                let (known, offset) =
-                    (&progress[commit.partition_index as usize], commit.committed_offset);
+                let known = &progress[commit.partition_index as usize];
+                let offset = commit.committed_offset;
                 assert!(
                     offset <= known.handled,
                     "{style:?} commits the unhandled offset {offset}: {known:?}"
@@ -316,7 +316,8 @@ fn member_commits_only_handled_records_of_its_partitions() {
         let style =
             pick(&[Style::AutoCommit, Style::Stream, Style::Stored, Style::PartitionReaders]);
         let model = Model::new(style, pick(&["classic", "consumer"]));
-        let (reader, other) = (model.application.clone(), model.application.clone());
+        let reader = model.application.clone();
+        let other = model.application.clone();
         reader.handle.consumer().set_streaming(style == Style::Stream);
         spawn(move || match style {
             Style::PartitionReaders => reader.start_readers(),

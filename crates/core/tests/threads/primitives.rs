@@ -20,9 +20,11 @@ use crate::time::Instant;
 #[test]
 fn signal_wakes_the_driver_after_each_change() {
     check(200, || {
-        let (signal, changes) = (Rc::<Signal>::default(), Rc::<AtomicUsize>::default());
+        let signal = Rc::<Signal>::default();
+        let changes = Rc::<AtomicUsize>::default();
         for _ in 0..2 {
-            let (signal, changes) = (Rc::clone(&signal), Rc::clone(&changes));
+            let signal = Rc::clone(&signal);
+            let changes = Rc::clone(&changes);
             spawn(move || {
                 changes.fetch_add(1, Ordering::Relaxed);
                 signal.notify();
@@ -44,9 +46,11 @@ const POOL_BYTES: usize = 4;
 #[test]
 fn accumulator_28_pool_neither_loses_nor_invents_memory() {
     check(500, || {
-        let (pool, held) = (Arc::new(BufferPool::new(POOL_BYTES, 2)), Rc::new(Cell::new(0)));
+        let pool = Arc::new(BufferPool::new(POOL_BYTES, 2));
+        let held = Rc::new(Cell::new(0));
         for _ in 0..3 {
-            let (pool, held) = (Arc::clone(&pool), Rc::clone(&held));
+            let pool = Arc::clone(&pool);
+            let held = Rc::clone(&held);
             spawn(move || {
                 (0..2).filter_map(|_| reserve(&pool)).for_each(|memory| use_memory(memory, &held))
             });
@@ -69,7 +73,8 @@ fn accumulator_28_pool_neither_loses_nor_invents_memory() {
 }
 
 fn reserve(pool: &Arc<BufferPool>) -> Option<Reservation> {
-    let (bytes, account) = (1 + draw(POOL_BYTES), QueueId(pick(&[0, 1])));
+    let bytes = 1 + draw(POOL_BYTES);
+    let account = QueueId(pick(&[0, 1]));
     pool.try_reserve(bytes, account).or_else(|| {
         let memory = pool.wait(bytes, account, one_in(2));
         if one_in(3) { cancel(memory)?.ok() } else { wait(memory).ok() }
@@ -95,10 +100,12 @@ fn each_call_gets_its_result_or_the_end_of_the_client() {
     check(500, || {
         let signal = Arc::<Signal>::default();
         let (queue, receiver) = CallQueue::<(usize, Slot<usize>)>::new(&signal);
-        let (built, is_closed) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(false)));
+        let built = Rc::new(Cell::new(0));
+        let is_closed = Rc::new(Cell::new(false));
         let is_driver_lost = one_in(3);
         let callers = [(); 2].map(|()| {
-            let (queue, built) = (Arc::clone(&queue), Rc::clone(&built));
+            let queue = Arc::clone(&queue);
+            let built = Rc::clone(&built);
             spawn(move || {
                 let mut number = None;
                 let call = queue
@@ -113,7 +120,8 @@ fn each_call_gets_its_result_or_the_end_of_the_client() {
                 }
             })
         });
-        let (driver, has_ended) = (Arc::clone(&signal), Rc::clone(&is_closed));
+        let driver = Arc::clone(&signal);
+        let has_ended = Rc::clone(&is_closed);
         spawn(move || {
             if one_in(2) {
                 callers.into_iter().for_each(Caller::join);
@@ -125,7 +133,8 @@ fn each_call_gets_its_result_or_the_end_of_the_client() {
             driver.notify();
         });
         spawn(move || {
-            let (mut next, mut is_last_turn) = (0, false);
+            let mut next = 0;
+            let mut is_last_turn = false;
             while !is_last_turn {
                 wait(poll_fn(|cx| signal.poll_notified(cx)));
                 is_last_turn = is_closed.get();
@@ -175,7 +184,8 @@ fn timeout_of_a_caller_ends_at_its_deadline() {
         let mut client = Client::connected(Peer::new(1), &config(1));
         let deadlines = Rc::new(RefCell::new(Vec::new()));
         for _ in 0..3 {
-            let (handle, deadlines) = (client.handle.client().clone(), Rc::clone(&deadlines));
+            let handle = client.handle.client().clone();
+            let deadlines = Rc::clone(&deadlines);
             spawn(move || {
                 for _ in 0..3 {
                     pause();

@@ -31,7 +31,8 @@ pub(super) async fn send(
     record: Record<'_>,
     timestamp: i64,
 ) -> Option<Delivery> {
-    let (metadata, deadline) = (shared.metadata(), now() + shared.config().max_block);
+    let metadata = shared.metadata();
+    let deadline = now() + shared.config().max_block;
     let mut topic_wait = MetadataWait::new(record.topic, record.partition, deadline);
     let mut memory = None;
     loop {
@@ -103,7 +104,8 @@ impl Model {
     /// Adds a caller that sends records. `read` decides after each one whether the caller waits for
     /// results.
     fn spawn_sender(&self, name: char, read: fn(&ProducerShared, &mut [AcceptedRecord])) {
-        let (shared, accepted) = (Arc::clone(&self.test.shared), Rc::clone(&self.accepted));
+        let shared = Arc::clone(&self.test.shared);
+        let accepted = Rc::clone(&self.accepted);
         let has_invalid_records = self.test.logs.borrow().max_batch < usize::MAX;
         spawn(move || {
             let mut records = Vec::new();
@@ -153,7 +155,8 @@ impl Model {
         drop(harness);
         join_callers();
 
-        let (accumulator, mut accepted) = (shared.accumulator(), accepted.take());
+        let accumulator = shared.accumulator();
+        let mut accepted = accepted.take();
         let mut unread = shared.unread_failures().map_or(0, |unread| unread.records);
         for record in accepted.iter_mut().flatten().filter(|record| record.result.is_none()) {
             let result =
@@ -226,7 +229,8 @@ fn check_logs(records: &[AcceptedRecord], logs: &[(i64, Vec<String>); 2]) {
             );
             continue;
         };
-        let (partition, offset) = (written.partition as usize, written.offset.unwrap());
+        let partition = written.partition as usize;
+        let offset = written.offset.unwrap();
         let (first, values) = &logs[partition];
         assert_eq!(
             (values.get((offset - first) as usize), copies),
@@ -372,7 +376,8 @@ fn records_for_a_silent_broker_move_or_expire() {
             delivery_timeout: ms(40),
             ..drawn_config()
         };
-        (config.client.unresponsive_timeout_min, config.client.request_timeout) = (ms(3), ms(100));
+        config.client.unresponsive_timeout_min = ms(3);
+        config.client.request_timeout = ms(100);
         // Records stay in their queue behind the first request.
         config.client.max_in_flight = 1;
         let mut model = Model::warm(config);
@@ -421,9 +426,11 @@ fn accumulator_27_record_after_a_purge_gets_its_whole_time() {
 fn accumulator_68_record_for_a_freed_topic_is_delivered() {
     check(40, || {
         let mut config = config();
-        (config.client.metadata_max_idle, config.client.metadata_max_age) = (secs(20), secs(25));
+        config.client.metadata_max_idle = secs(20);
+        config.client.metadata_max_age = secs(25);
         let mut model = Model::warm(config);
-        let (topic, shared) = (model.test.topic(), Arc::clone(&model.test.shared));
+        let topic = model.test.topic();
+        let shared = Arc::clone(&model.test.shared);
         model
             .test
             .harness
@@ -432,8 +439,9 @@ fn accumulator_68_record_for_a_freed_topic_is_delivered() {
         model.test.harness.now += secs(60);
         model.spawn_sender('a', read_sometimes);
         for partition in 0..2 {
-            let (topic, shared, accepted) =
-                (Arc::clone(&topic), Arc::clone(&shared), Rc::clone(&model.accepted));
+            let topic = Arc::clone(&topic);
+            let shared = Arc::clone(&shared);
+            let accepted = Rc::clone(&model.accepted);
             spawn(move || {
                 let value = partition.to_string();
                 let record = Record::to("t").partition(partition).value(&value);

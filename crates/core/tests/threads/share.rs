@@ -42,7 +42,9 @@ fn share_consumer_sends_each_decision_once() {
         handle.subscribe(["t".into()].into());
         let worker = Worker { handle, broker, decisions: Rc::default() };
 
-        let (poller, closer, is_interrupted) = (worker.clone(), worker.handle.clone(), one_in(3));
+        let poller = worker.clone();
+        let closer = worker.handle.clone();
+        let is_interrupted = one_in(3);
         spawn(move || poller.work());
         if is_interrupted {
             spawn(move || {
@@ -83,7 +85,8 @@ impl Worker {
     }
 
     fn work(&self) {
-        let (mut helpers, mut polled) = (Vec::new(), 0);
+        let mut helpers = Vec::new();
+        let mut polled = 0;
         while polled < RECORDS {
             self.handle.begin_poll(now()).unwrap();
             let records = wait(poll_fn(|cx| self.handle.poll_records(cx, now())));
@@ -118,7 +121,8 @@ impl Worker {
     fn commit(&self, offsets: &[i64]) {
         self.handle.begin_commit();
         if wait(poll_fn(|cx| self.handle.poll_commit(cx))).values().all(Result::is_ok) {
-            let (received, decisions) = (self.received(), self.decisions.borrow());
+            let received = self.received();
+            let decisions = self.decisions.borrow();
             for offset in offsets {
                 assert_eq!(
                     received.get(offset),

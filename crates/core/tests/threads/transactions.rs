@@ -56,7 +56,8 @@ fn transactions_05_purge_just_before_the_commit_fails_it() {
     check(200, || {
         let mut test = TransactionTest::new(2, &[("linger.ms", "30000")]).initialized();
         test.topic();
-        let (shared, signal) = (Arc::clone(&test.shared), Arc::clone(test.shared.signal()));
+        let shared = Arc::clone(&test.shared);
+        let signal = Arc::clone(test.shared.signal());
         spawn(move || {
             let handle = shared.transactions().unwrap();
             for _ in 0..8 {
@@ -85,7 +86,8 @@ fn repeated_commit_gets_its_whole_time() {
         while test.init().is_err() {}
         let mut test = test.with_record(0);
         test.inject(ApiKey::EndTxn, Fault::Slow(ms(30)));
-        let (handle, signal) = (Arc::clone(&test.handle), Arc::clone(test.shared.signal()));
+        let handle = Arc::clone(&test.handle);
+        let signal = Arc::clone(test.shared.signal());
         spawn(move || {
             while cancel(handle.commit()).is_none() {
                 let called_at = now();
@@ -136,7 +138,8 @@ fn send_records(shared: &ProducerShared, first_id: i64) -> Content {
 }
 
 fn offsets(offset: i64) -> TransactionOffsets {
-    let (partition, topic_id) = (TopicPartition::new("in", 0), Uuid([9; 16]));
+    let partition = TopicPartition::new("in", 0);
+    let topic_id = Uuid([9; 16]);
     TransactionOffsets {
         group_id: "g".into(),
         generation: 1,
@@ -177,7 +180,8 @@ fn end_transaction(handle: &TransactionHandle) -> bool {
 /// Returns the content of the committed transactions. A broker adds each record and offset to the
 /// transaction that is open.
 fn committed_by_brokers(requests: &[PeerRequest]) -> Vec<Content> {
-    let (mut committed, mut open) = (Vec::new(), Content::new());
+    let mut committed = Vec::new();
+    let mut open = Content::new();
     for request in requests {
         match request.api {
             ApiKey::Produce => {

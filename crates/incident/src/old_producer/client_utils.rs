@@ -66,7 +66,8 @@ pub(crate) fn fetch_topic_metadata(
         let mut producer = SyncProducer::of(broker.clone(), config, environment);
         let response = producer.fetch_metadata(topics, correlation_id);
         drop(producer);
-        let (error, answered) = (response.as_ref().err().cloned(), response.is_ok());
+        let error = response.as_ref().err().cloned();
+        let answered = response.is_ok();
         if let Some(error) = &error {
             tracing::warn!(%broker, ?topics, correlation_id, "fetching topic metadata failed: {error}");
         }

@@ -310,7 +310,8 @@ fn failures(
         }
     }
     let failure = |at: &TopicAndPartition| {
-        let (topic, partition) = (at.0.clone(), at.1);
+        let topic = at.0.clone();
+        let partition = at.1;
         let error = match codes.get(&(at.0.as_str(), partition)).copied() {
             Some(code) if code.is_ok() => return None,
             Some(code) => SendError::Rejected { broker: broker.clone(), topic, partition, code },

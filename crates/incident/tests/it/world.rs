@@ -254,7 +254,8 @@ impl Connection {
     fn serve(&self, frame: Bytes) -> Bytes {
         let mut decoder = Decoder::new(frame);
         let head = decode_request_head(&mut decoder).unwrap();
-        let (id, version) = (head.correlation_id, head.api_version);
+        let id = head.correlation_id;
+        let version = head.api_version;
         match head.supported().unwrap() {
             ApiKey::Metadata => {
                 let request = MetadataRequest::decode(&mut decoder, version).unwrap();

@@ -140,7 +140,8 @@ impl BatchBuilder {
     /// # Panics
     /// See [`append`](Self::append).
     pub fn append_record(&mut self, record: &Record) -> u32 {
-        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
         let index = self.open_record(record.timestamp, key, value, record.headers.size());
         varint::push(&mut self.buffer, record.headers.len() as i64);
         self.buffer.extend_from_slice(record.headers.encoded());
@@ -268,7 +269,8 @@ impl BatchBuilder {
         assert!(self.buffer.len() + body < MAX_BATCH, "a batch holds at most i32::MAX bytes");
         self.buffer.reserve(body + FIXED);
 
-        let (key_length, value_length) = (length_of(key), length_of(value));
+        let key_length = length_of(key);
+        let value_length = length_of(value);
         let key = key.unwrap_or_default();
         write_short::<FIXED>(&mut self.buffer, |room| {
             // The byte after the length has the attributes, which are unused.

@@ -88,7 +88,8 @@ impl LegacyRecordBatch {
     pub fn check_crc(&self) -> Result<(), RecordsError> {
         let mut crc = flate2::Crc::new();
         crc.update(self.bytes.get(LOG_OVERHEAD + 4..).unwrap_or_default());
-        let (expected, found) = (self.message.crc, crc.sum());
+        let expected = self.message.crc;
+        let found = crc.sum();
         if found == expected { Ok(()) } else { Err(RecordsError::BadCrc { expected, found }) }
     }
 
@@ -207,7 +208,8 @@ impl LegacyMessage {
             1 => (attributes, bytes.try_get_i64()?),
             other => return Err(RecordsError::UnsupportedMagic(other)),
         };
-        let (key, value) = (take_nullable(&mut bytes)?, take_nullable(&mut bytes)?);
+        let key = take_nullable(&mut bytes)?;
+        let value = take_nullable(&mut bytes)?;
         Ok(Self { crc, magic, attributes, timestamp, key, value })
     }
 }

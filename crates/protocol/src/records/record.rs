@@ -93,7 +93,8 @@ impl<'a> BorrowedRecord<'a> {
     /// Iterates over the keys and values of the headers, in order. A key should be UTF-8, but it
     /// can be any bytes.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
-        let (bytes, mut cursor) = (self.headers, Cursor::new(self.headers, 0));
+        let bytes = self.headers;
+        let mut cursor = Cursor::new(self.headers, 0);
         std::iter::from_fn(move || {
             let (key, value) = read_header(&mut cursor).ok()?;
             Some((&bytes[key.start..key.end], value.map(|span| &bytes[span.start..span.end])))
@@ -104,7 +105,8 @@ impl<'a> BorrowedRecord<'a> {
 impl Record {
     /// Borrows the key, the value and the headers.
     pub fn as_borrowed(&self) -> BorrowedRecord<'_> {
-        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        let key = self.key.as_deref();
+        let value = self.value.as_deref();
         BorrowedRecord {
             offset: self.offset,
             timestamp: self.timestamp,

@@ -166,7 +166,8 @@ mod tests {
     fn batch(codec: Compression) -> RecordBatch {
         let mut builder = BatchBuilder::new(Vec::new());
         for n in 0..5 {
-            let (key, value) = (format!("k{n}"), format!("value {n}"));
+            let key = format!("k{n}");
+            let value = format!("value {n}");
             let headers = [Header { key: "h", value: None }];
             let value = (n != 3).then_some(value.as_bytes());
             builder.append(1_000 - n, Some(key.as_bytes()), value, &headers);
@@ -203,7 +204,8 @@ mod tests {
             let expected: Vec<_> =
                 all.iter().filter(|record| record.offset % 2 == 0).cloned().collect();
             assert_eq!(records(&kept), expected);
-            let (old, new) = (whole.header(), kept.header());
+            let old = whole.header();
+            let new = kept.header();
             assert_eq!((new.base_offset, new.last_offset()), (old.base_offset, old.last_offset()));
             assert_eq!(
                 (new.base_sequence, new.last_sequence()),

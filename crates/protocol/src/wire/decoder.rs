@@ -289,12 +289,15 @@ impl Decoder {
             let size = self.unsigned_varint(field)? as usize;
             let start = self.position;
             self.advance(size, field)?;
-            let (after, end) = (self.position, self.end);
-            (self.position, self.end) = (start, after);
+            let after = self.position;
+            let end = self.end;
+            self.position = start;
+            self.end = after;
             if read(tag, self)? && self.remaining() > 0 {
                 return Err(DecodeError::TaggedFieldSize { field, tag, unread: self.remaining() });
             }
-            (self.position, self.end) = (after, end);
+            self.position = after;
+            self.end = end;
         }
         Ok(())
     }

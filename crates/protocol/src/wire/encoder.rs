@@ -249,7 +249,9 @@ impl Encoder {
         self.unsigned_varint(tag);
         // The size is known only after the value is written. The value is then moved to make space
         // for the size.
-        let (start, payloads, before) = (self.small.len(), self.payloads.len(), self.len());
+        let start = self.small.len();
+        let payloads = self.payloads.len();
+        let before = self.len();
         write(self)?;
         let size = self.len() - before;
         if size > MAX_LENGTH {

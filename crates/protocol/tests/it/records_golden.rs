@@ -343,7 +343,8 @@ fn describe(record: &Record, sequence: i32) -> String {
         })
         .collect();
     let headers = if headers.is_empty() { "-".to_owned() } else { headers.join(",") };
-    let (key, value) = (bytes(record.key.as_deref()), bytes(record.value.as_deref()));
+    let key = bytes(record.key.as_deref());
+    let value = bytes(record.value.as_deref());
     format!("{} {} {sequence} {key} {value} {headers}", record.offset, record.timestamp)
 }
 

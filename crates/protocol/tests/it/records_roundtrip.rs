@@ -38,7 +38,8 @@ proptest! {
         let mut builder = BatchBuilder::new(Vec::new());
         for record in &written {
             let headers = headers(record);
-            let (key, value) = (record.key.as_deref(), record.value.as_deref());
+            let key = record.key.as_deref();
+            let value = record.value.as_deref();
             let expected = builder.len() + builder.record_size(record.timestamp, key, value, &headers);
             builder.append(record.timestamp, key, value, &headers);
             prop_assert_eq!(builder.len(), expected);

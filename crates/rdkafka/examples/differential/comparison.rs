@@ -34,7 +34,8 @@ pub(crate) fn compare(reference: &Transcript, candidate: &Transcript) -> Compari
         let subjects: BTreeSet<_> =
             expected.observations.keys().chain(actual.observations.keys()).collect();
         for subject in subjects {
-            let (theirs, ours) = (expected.value(subject), actual.value(subject));
+            let theirs = expected.value(subject);
+            let ours = actual.value(subject);
             // The package must never be stuck, even where librdkafka is.
             if theirs == ours && subject != "stuck" {
                 continue;

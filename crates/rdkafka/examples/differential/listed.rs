@@ -217,7 +217,8 @@ impl Mismatch<'_> {
     /// Whether all values are equal, except that we have `replacement` where librdkafka has
     /// `original`.
     fn only_replaces(&self, original: &str, replacement: &str) -> bool {
-        let (theirs, ours) = (self.theirs.split(", "), self.ours.split(", "));
+        let theirs = self.theirs.split(", ");
+        let ours = self.ours.split(", ");
         theirs.clone().count() == ours.clone().count()
             && theirs
                 .zip(ours)

@@ -111,7 +111,8 @@ impl ClientPair {
     /// The candidate gets only one: a rare outcome of the package that librdkafka never has is
     /// exactly what this test looks for.
     fn judge(&self, script: &[String]) -> Result<ScriptVerdict> {
-        let (expected, actual) = (self.reference.run(script)?, self.candidate.run(script)?);
+        let expected = self.reference.run(script)?;
+        let actual = self.candidate.run(script)?;
         let comparison = compare(&expected, &actual);
         let mut verdict = ScriptVerdict { expected, actual, comparison, depends_on_timing: false };
         for _ in 0..self.repeats {
@@ -120,7 +121,8 @@ impl ClientPair {
             let comparison = compare(&expected, &verdict.actual);
             verdict.depends_on_timing |= expected != verdict.expected;
             if comparison.unlisted.as_ref().is_none_or(|other| other.step > difference.step) {
-                (verdict.expected, verdict.comparison) = (expected, comparison);
+                verdict.expected = expected;
+                verdict.comparison = comparison;
             }
         }
         Ok(verdict)
@@ -233,7 +235,8 @@ fn in_parallel<T: Sync, R: Send>(
     jobs: usize,
     work: impl Fn(&T) -> Result<R> + Sync,
 ) -> Result<Vec<R>> {
-    let (next_index, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let next_index = AtomicUsize::new(0);
+    let results = Mutex::new(BTreeMap::new());
     thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {

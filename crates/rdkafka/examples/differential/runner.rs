@@ -29,8 +29,8 @@ type InterpreterMessage = Option<(HostCall, mpsc::Sender<String>)>;
 impl ScriptRunner {
     pub(crate) fn build_librdkafka() -> Result<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let (manifest, target) =
-            ("interop/clients/rdkafka/Cargo.toml", "target/rdkafka-interpreter");
+        let manifest = "interop/clients/rdkafka/Cargo.toml";
+        let target = "target/rdkafka-interpreter";
         let status = Command::new(env!("CARGO"))
             .args(["build", "--locked", "--manifest-path", manifest, "--target-dir", target])
             .current_dir(&root)
@@ -47,7 +47,9 @@ impl ScriptRunner {
         let mut cluster = runtime.block_on(ScriptCluster::start())?;
         let (sender, messages) = tokio::sync::mpsc::channel(1);
         let Self::Librdkafka(program) = self else {
-            let (lines, bootstrap, calls) = (script.to_vec(), cluster.bootstrap(), sender.clone());
+            let lines = script.to_vec();
+            let bootstrap = cluster.bootstrap();
+            let calls = sender.clone();
             thread::spawn(move || {
                 interpreter::run(
                     &lines,

@@ -238,7 +238,8 @@ impl<C: ClientContext> AdminClient<C> {
                         .get(name)
                         .copied()
                         .unwrap_or(Err(RDKafkaErrorCode::UnknownPartition));
-                    (value.offset, value.error) = (Offset::or_invalid(result.ok()), result.err());
+                    value.offset = Offset::or_invalid(result.ok());
+                    value.error = result.err();
                 });
                 Ok(list)
             })
@@ -319,7 +320,8 @@ impl<C: ClientContext> AdminClient<C> {
         options: &AdminOptions,
         call: fn(AdminTask, A) -> milena::admin::AdminFuture<T>,
     ) -> impl Future<Output = KafkaResult<T>> + use<A, C, T> {
-        let (client, native) = (Arc::clone(&self.0), &self.0.native);
+        let client = Arc::clone(&self.0);
+        let native = &self.0.native;
         let started = argument.and_then(|argument| {
             let timeout = options
                 .timeout

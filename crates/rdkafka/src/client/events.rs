@@ -80,9 +80,11 @@ impl EventQueue {
     /// Reports each failure of a connection once, until a broker has answered again.
     pub(super) async fn report_failures(self: Arc<Self>, metadata: MetadataHandle) {
         use RDKafkaErrorCode::{AllBrokersDown, Authentication, BrokerTransportFailure};
-        let (mut reported, mut last_outage) = (BTreeSet::new(), None);
+        let mut reported = BTreeSet::new();
+        let mut last_outage = None;
         loop {
-            let (changed, view) = (metadata.listen(), metadata.view_full());
+            let changed = metadata.listen();
+            let view = metadata.view_full();
             let failures = &view.connection_failures;
             reported.retain(|address| failures.contains_key(address));
             for (_, reason) in

@@ -113,7 +113,8 @@ impl NativeClient {
 
     /// Connects, and starts the events for statistics, warnings and failed connections.
     pub(crate) fn start_events(&self, client: &ClientHandle) {
-        let (events, metadata) = (Arc::clone(&self.events), client.metadata());
+        let events = Arc::clone(&self.events);
+        let metadata = client.metadata();
         self.observe_traffic(client);
         let warnings = Arc::clone(&events);
         client.observe_warnings(Box::new(move |kind, text| {

@@ -13,7 +13,8 @@ use crate::util::current_time_millis;
 
 impl NativeClient {
     pub(crate) fn statistics(&self, metadata: &MetadataWatch, metrics: &Metrics) -> Statistics {
-        let (view, client_id) = (metadata.view(), self.config.text("client.id"));
+        let view = metadata.view();
+        let client_id = self.config.text("client.id");
         let kind =
             if self.kind == RDKafkaType::RD_KAFKA_PRODUCER { "producer" } else { "consumer" };
         let total = |name| metrics.get(name).unwrap_or(0.0) as i64;
@@ -89,7 +90,8 @@ impl Statistics {
 }
 
 fn broker(node: &Node, view: &MetadataView, metrics: &Metrics, counters: Broker) -> Broker {
-    let (nodename, label) = (format!("{}:{}", node.host, node.port), format!("node-{}", node.id));
+    let nodename = format!("{}:{}", node.host, node.port);
+    let label = format!("node-{}", node.id);
     let labels = [("node_id", label.as_str())];
     let total = |name| metrics.get_with(name, &labels).unwrap_or(0.0) as u64;
     let (suffix, source, state) = if view.cluster.is_bootstrap() {

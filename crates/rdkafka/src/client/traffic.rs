@@ -80,7 +80,8 @@ impl WindowValues {
 
 impl TrafficTotals {
     pub(super) fn record(&mut self, node: NodeId, traffic: Traffic<'_>) {
-        let (broker, now) = (self.brokers.entry(node).or_default(), Some(Instant::now()));
+        let broker = self.brokers.entry(node).or_default();
+        let now = Some(Instant::now());
         let counters = &mut broker.counters;
         if let Traffic::Response(api, _) | Traffic::TimedOut(api) | Traffic::Lost(api) = traffic {
             *broker.requests.entry(api.name()).or_default() += 1;

@@ -55,7 +55,8 @@ impl Property {
     }
 
     fn normalize(&self, value: &str) -> Result<String, String> {
-        let (value, allowed) = (value.trim().to_ascii_lowercase(), self.values);
+        let value = value.trim().to_ascii_lowercase();
+        let allowed = self.values;
         if let Some((min, max)) = allowed.split_once("..") {
             let number: f64 = value.parse().map_err(|_| "must be a number")?;
             if !(min.parse().ok()..=max.parse().ok()).contains(&Some(number)) {

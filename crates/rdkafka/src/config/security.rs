@@ -13,7 +13,8 @@ use crate::error::{KafkaError, KafkaResult};
 impl NativeClientConfig {
     /// Returns the login if it is PLAIN or SCRAM, and has a user and a password.
     pub(crate) fn password_login(&self) -> Option<Sasl> {
-        let (user, password) = (self.given("sasl.username")?, self.given("sasl.password")?);
+        let user = self.given("sasl.username")?;
+        let password = self.given("sasl.password")?;
         match self.text("sasl.mechanisms").to_ascii_uppercase().as_str() {
             "PLAIN" => Some(Sasl::plain(user, password)),
             "SCRAM-SHA-256" => Some(Sasl::scram_sha_256(user, password)),
@@ -112,7 +113,8 @@ impl NativeClientConfig {
     }
 
     fn kerberos(&self, cluster: ClientConfig) -> KafkaResult<ClientConfig> {
-        let (service, keytab) = ("sasl.kerberos.service.name", self.given("sasl.kerberos.keytab"));
+        let service = "sasl.kerberos.service.name";
+        let keytab = self.given("sasl.kerberos.keytab");
         if keytab.or(self.given("sasl.mechanisms")).or(self.given(service)).is_none() {
             return Err(KafkaError::creation(
                 "security.protocol needs a login: set sasl.mechanisms",

@@ -72,7 +72,8 @@ impl NativeClientConfig {
             }
             // Each call has its own timeout. And unlike in Kafka, a record may time out before its
             // request.
-            (config.max_block, config.delivery_timeout) = (UNLIMITED, UNLIMITED);
+            config.max_block = UNLIMITED;
+            config.delivery_timeout = UNLIMITED;
             config.validate()?;
             self.set_delivery_timeout(config)
         })

@@ -155,7 +155,8 @@ impl Assignment {
             out.desired = true;
             out.fetch_state =
                 if status.position_in_log.is_some() { "active" } else { "offset-wait" }.to_owned();
-            (out.fetchq_cnt, out.fetchq_size) = (status.unread_offsets, status.unread_bytes as u64);
+            out.fetchq_cnt = status.unread_offsets;
+            out.fetchq_size = status.unread_bytes as u64;
             [out.rxmsgs, out.rxbytes] =
                 [&totals.records, &totals.bytes].map(|total| total.load(Ordering::Relaxed));
             out.msgs = out.rxmsgs;

@@ -170,7 +170,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
         _ = self.core.change_assignment(|_| true, &TopicPartitionList::new());
         let has_duties = self.core.group().is_member() || self.core.pending_commits() > 0;
-        let (core, exit_delay) = (Arc::clone(&self.core), has_duties.then(ExitDelay::new));
+        let core = Arc::clone(&self.core);
+        let exit_delay = has_duties.then(ExitDelay::new);
         let close_at = Instant::now() + CLOSE_TIMEOUT;
         _ = self.closing.set(self.core.runtime.spawn(async move {
             // The rest of the time is for leaving the group. The commits continue meanwhile.

@@ -105,7 +105,8 @@ impl ConsumerCore {
         if self.stores_automatically {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument));
         }
-        let (mut offsets, mut results) = (list.to_commit(), Vec::new());
+        let mut offsets = list.to_commit();
+        let mut results = Vec::new();
         list.update(|name, value| {
             let Some(result) = offsets.remove(name).map(|offset| self.store(name, &offset, None))
             else {
@@ -176,7 +177,8 @@ impl ConsumerCore {
     fn start_commit(self: &Arc<Self>, offsets: RecordOffsets) -> JoinHandle<FailedPartitions> {
         let sent: OffsetsByPartition =
             offsets.iter().map(|(name, (offset, _))| (name.clone(), offset.clone())).collect();
-        let (core, mut number) = (Arc::clone(self), 0);
+        let core = Arc::clone(self);
+        let mut number = 0;
         self.commits.send_modify(|pending| {
             pending.last_number += 1;
             number = pending.last_number;
@@ -211,7 +213,8 @@ impl ConsumerCore {
                 return FailedPartitions(sent.keys().map(|name| (name.clone(), code)).collect());
             }
         };
-        let (mut failed, mut explained) = (FailedPartitions::default(), Vec::new());
+        let mut failed = FailedPartitions::default();
+        let mut explained = Vec::new();
         for (name, error) in errors {
             let code = code_of(&error);
             if !explained.contains(&code) {

@@ -59,7 +59,8 @@ pub(super) struct PendingCommits {
 
 impl ConsumerCore {
     pub(super) fn start(consumer: &GroupConsumer, client: &NativeClient) -> Arc<Self> {
-        let (config, control) = (&client.config, consumer.control());
+        let config = &client.config;
+        let control = consumer.control();
         let group = engines::group_core(&control);
         group.convert(Handling::Librdkafka {
             stores_on_delivery: config.flag("enable.auto.offset.store"),
@@ -87,7 +88,8 @@ impl ConsumerCore {
         if !config.flag("allow.auto.create.topics") {
             client.spawn(Arc::clone(&core).report_missing_topics());
         }
-        let (committer, checker) = (Arc::clone(&core), Arc::clone(&core));
+        let committer = Arc::clone(&core);
+        let checker = Arc::clone(&core);
         client.repeat(config.millis("auto.commit.interval.ms"), move || {
             committer.auto_commit(&mut committer.assignment.lock(), CommitTrigger::Timer, |_| true);
         });
@@ -194,8 +196,8 @@ impl ConsumerCore {
         let mut reported = BTreeSet::new();
 
         loop {
-            let (changed, view) =
-                (self.group().consumer().metadata().listen(), self.metadata.view());
+            let changed = self.group().consumer().metadata().listen();
+            let view = self.metadata.view();
             let is_missing = |topic: &&String| {
                 view.topic_errors.get(topic.as_str())
                     == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
@@ -274,7 +276,8 @@ impl ConsumerCore {
         added: &TopicPartitionList,
     ) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
-        let (is_managed, core) = (self.is_managed(), self.group().consumer());
+        let is_managed = self.is_managed();
+        let core = self.group().consumer();
         let assignment = &mut *self.assignment.lock();
         if added
             .partitions()

@@ -98,7 +98,8 @@ pub(super) struct RecentTime {
 impl RecentTime {
     pub(super) fn get(&mut self, clock: impl FnOnce() -> Instant) -> Instant {
         if self.uses_left == 0 {
-            (self.time, self.uses_left) = (clock(), POLLS_PER_READING);
+            self.time = clock();
+            self.uses_left = POLLS_PER_READING;
         }
         self.uses_left -= 1;
         self.time

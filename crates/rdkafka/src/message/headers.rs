@@ -117,7 +117,8 @@ impl OwnedHeaders {
     /// Adds a header at the end.
     pub fn insert<V: ToBytes + ?Sized>(mut self, header: Header<'_, &V>) -> Self {
         let BorrowedHeaders { keys, values, spans } = &mut *self.0;
-        let (key_at, value_at) = (keys.len(), values.len());
+        let key_at = keys.len();
+        let value_at = values.len();
         keys.push_str(header.key);
         values.extend_from_slice(header.value.map_or(&[], V::to_bytes));
         spans.push((key_at..keys.len(), header.value.map(|_| value_at..values.len())));

@@ -166,7 +166,8 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         // Callbacks and other threads may send more records meanwhile. Without this limit, a poll
         // or a flush could run forever.
         let mut reports_left = self.queue.unreported();
-        let (mut has_run, mut has_more) = (false, true);
+        let mut has_run = false;
+        let mut has_more = true;
         while has_more {
             self.queue.take_reports(&mut reports);
             let events =
@@ -340,7 +341,8 @@ impl<C: ProducerContext<Part> + 'static, Part: Partitioner + 'static> FromClient
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
         let base = Arc::new(BaseProducer::from_config_and_context(config, context)?);
         let is_stopped = Arc::<AtomicBool>::default();
-        let (producer, must_stop) = (Arc::clone(&base), Arc::clone(&is_stopped));
+        let producer = Arc::clone(&base);
+        let must_stop = Arc::clone(&is_stopped);
         let run = move || {
             producer.polls().wait(None, || {
                 producer.run_callbacks();

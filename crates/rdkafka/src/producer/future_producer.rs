@@ -180,7 +180,8 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
         mut record: FutureRecord<'_, K, P>,
         queue_timeout: T,
     ) -> Result<D, (KafkaError, OwnedMessage)> {
-        let (timeout, mut timer) = (queue_timeout.into().duration(), None);
+        let timeout = queue_timeout.into().duration();
+        let mut timer = None;
         let BaseProducer { client, queue, .. } = &*self.threaded.base;
         let mut attempt =
             || match self.send_result(std::mem::replace(&mut record, FutureRecord::to(""))) {

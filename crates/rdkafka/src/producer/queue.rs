@@ -142,8 +142,8 @@ impl ProduceQueue {
         opaque: *mut c_void,
         custom: CustomPartitioner<'_>,
     ) -> Result<(), RDKafkaErrorCode> {
-        let (size, now) =
-            (size_of_record(&record, headers.as_ref()), crate::util::current_time_millis());
+        let size = size_of_record(&record, headers.as_ref());
+        let now = crate::util::current_time_millis();
         record.timestamp = record.timestamp.filter(|millis| *millis > 0).or(Some(now));
         let state = &mut *self.state.lock();
         self.admit(state, size)?;
@@ -298,7 +298,8 @@ impl ProduceQueue {
 
     /// Passes held records to Milena's producer, and fails those that have waited too long.
     pub(super) fn release_held(&self, custom: CustomPartitioner<'_>) {
-        let (state, now) = (&mut *self.state.lock(), crate::util::current_time_millis());
+        let state = &mut *self.state.lock();
+        let now = crate::util::current_time_millis();
         for (topic, mut held) in std::mem::take(&mut state.held) {
             let mut last_error = None;
             while let Some(mut first) = held.records.pop_front() {

@@ -133,7 +133,8 @@ impl SentRecords {
             partition.msgq_cnt = (records.len() - in_flight) as i64;
             partition.msgq_bytes =
                 records.range(in_flight..).map(|(_, record)| record.size() as u64).sum();
-            (partition.txmsgs, partition.txbytes) = (totals.records, totals.bytes);
+            partition.txmsgs = totals.records;
+            partition.txbytes = totals.bytes;
             partition.msgs = totals.records + totals.errors + records.len() as u64;
             let leader = partition.leader;
             if let Some(broker) =

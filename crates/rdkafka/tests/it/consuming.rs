@@ -88,7 +88,8 @@ fn rdkafka_14_commits_above_the_limit_are_merged() {
 fn rdkafka_15_seek_and_pause_take_effect_at_once() {
     let cluster = TestCluster::new(1, 1);
     cluster.fill(1, 9, 1);
-    let (consumer, all) = (cluster.consumer(0, &[]), list(1, Offset::End));
+    let consumer = cluster.consumer(0, &[]);
+    let all = list(1, Offset::End);
     consumer.assign(&all).unwrap();
     for offset in [0, 6, 2] {
         consumer.seek("t", 0, Offset::Offset(offset), LONG).unwrap();
@@ -119,7 +120,8 @@ fn consumer_05_added_partition_restarts_no_stopped_one() {
 fn rdkafka_30_pause_outlives_an_assignment() {
     let cluster = TestCluster::new(1, 2);
     cluster.fill(2, 1, 1);
-    let (consumer, first) = (cluster.consumer(1, &[]), list(1, Offset::Beginning));
+    let consumer = cluster.consumer(1, &[]);
+    let first = list(1, Offset::Beginning);
     consumer.pause(&first).unwrap();
     consumer.unassign().unwrap();
     consumer.assign(&list(2, Offset::Beginning)).unwrap();
@@ -226,13 +228,12 @@ async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
     let config =
         cluster.config(&[("statistics.interval.ms", "5"), ("queued.max.messages.kbytes", "40")]);
     let consumer: Arc<StreamConsumer> = Arc::new(config.create().unwrap());
-    let (mut readers, received) = (tokio::task::JoinSet::new(), Arc::new(AtomicUsize::new(0)));
+    let mut readers = tokio::task::JoinSet::new();
+    let received = Arc::new(AtomicUsize::new(0));
     for partition in 0..4 {
         let received = Arc::clone(&received);
-        let (main, queue) = (
-            Arc::clone(&consumer),
-            consumer.split_partition_queue("t", partition).filter(|_| partition > 0),
-        );
+        let main = Arc::clone(&consumer);
+        let queue = consumer.split_partition_queue("t", partition).filter(|_| partition > 0);
         readers.spawn(async move {
             for offset in 0..25_000 {
                 let message = match &queue {
@@ -350,9 +351,10 @@ fn rdkafka_17_full_queues_fetch_each_record_once() {
 #[test]
 fn rdkafka_17_callback_runs_when_the_empty_queue_gets_records() {
     let cluster = TestCluster::new(1, 1);
-    let (consumer, calls) = (Arc::new(cluster.consumer(1, &[])), Arc::new(AtomicUsize::new(0)));
-    let (mut queue, counter) =
-        (consumer.split_partition_queue("t", 0).unwrap(), Arc::clone(&calls));
+    let consumer = Arc::new(cluster.consumer(1, &[]));
+    let calls = Arc::new(AtomicUsize::new(0));
+    let mut queue = consumer.split_partition_queue("t", 0).unwrap();
+    let counter = Arc::clone(&calls);
     queue.set_nonempty_callback(move || _ = counter.fetch_add(1, Ordering::SeqCst));
     for count in 1..=3 {
         cluster.fill(1, 1, 1);

@@ -210,7 +210,8 @@ fn rdkafka_26_former_member_cannot_commit_in_a_transaction() {
         listed.groups().iter().all(|group| group.members().is_empty())
     });
     producer.begin_transaction().unwrap();
-    let (offsets, membership) = (list(1, Offset::Offset(1)), consumer.group_metadata().unwrap());
+    let offsets = list(1, Offset::Offset(1));
+    let membership = consumer.group_metadata().unwrap();
     let refusal = producer.send_offsets_to_transaction(&offsets, &membership, LONG).unwrap_err();
     assert!(
         matches!(&refusal, KafkaError::Transaction(error) if error.txn_requires_abort()),
@@ -561,7 +562,8 @@ fn rdkafka_68_revoked_partition_does_not_fail_the_others() {
 fn rdkafka_68_revoked_partition_does_not_hide_the_error_of_an_owned_one() {
     let (_cluster, consumer) = member_of_t_and_u(("group.protocol", "classic"));
     move_to(&consumer, &["u"]);
-    let (offsets, too_large) = (t_and_u(3), RDKafkaErrorCode::OffsetMetadataTooLarge);
+    let offsets = t_and_u(3);
+    let too_large = RDKafkaErrorCode::OffsetMetadataTooLarge;
     offsets.elements()[1].set_metadata("m".repeat(5_000));
     assert_eq!(
         consumer.commit(&offsets, CommitMode::Sync),

@@ -32,7 +32,8 @@ fn rdkafka_06_keys_go_to_the_partitions_of_librdkafka() {
 #[test]
 fn callback_and_consumer_get_the_whole_record() {
     let cluster = TestCluster::new(1, 1);
-    let (producer, consumer) = (cluster.producer(&[]), cluster.consumer(1, &[]));
+    let producer = cluster.producer(&[]);
+    let consumer = cluster.consumer(1, &[]);
     let headers = [Header { key: "a", value: Some(&b"1"[..]) }, Header { key: "a", value: None }];
     // The first record waits for metadata, and the second one does not.
     for offset in 0..2 {
@@ -59,7 +60,8 @@ fn callback_and_consumer_get_the_whole_record() {
 
 #[test]
 fn rdkafka_07_full_queue_returns_the_record_or_waits() {
-    let (cluster, value) = (TestCluster::new(1, 1), [0; 400]);
+    let cluster = TestCluster::new(1, 1);
+    let value = [0; 400];
     for limit in ["queue.buffering.max.messages", "queue.buffering.max.kbytes"] {
         let producer: FutureProducer =
             cluster.config(&[(limit, "1"), ("linger.ms", "200000")]).create().unwrap();

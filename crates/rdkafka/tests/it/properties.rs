@@ -114,8 +114,9 @@ fn rdkafka_05_only_create_topics_creates_a_topic() {
 
 #[test]
 fn admin_changes_settings_and_deletes_records() {
-    let (cluster, options, topic) =
-        (TestCluster::new(1, 1), AdminOptions::new(), ResourceSpecifier::Topic("t"));
+    let cluster = TestCluster::new(1, 1);
+    let options = AdminOptions::new();
+    let topic = ResourceSpecifier::Topic("t");
     cluster.fill(1, 5, 1);
     let admin: AdminClient<_> = cluster.config(&[]).create().unwrap();
     wait(admin.alter_configs(&[AlterConfig::new(topic).set("retention.ms", "-1")], &options))

@@ -164,7 +164,8 @@ fn rdkafka_23_tokens_are_refreshed_without_a_poll() {
         ("sasl.mechanism", "oauthbearer"),
         ("sasl.oauthbearer.config", "region"),
     ]);
-    let (of_producer, of_consumer) = (mpsc::channel(), mpsc::channel());
+    let of_producer = mpsc::channel();
+    let of_consumer = mpsc::channel();
     let _producer: FutureProducer<_> =
         config.create_with_context(Tokens(of_producer.0, 500)).unwrap();
     let _consumer: StreamConsumer<_> =
@@ -196,7 +197,8 @@ fn oidc_properties_reach_the_token_endpoint() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn rdkafka_27_broker_accepts_certificates_and_tokens() {
-    let (ca, folder) = (CertificateAuthority::new().unwrap(), tempfile::tempdir().unwrap());
+    let ca = CertificateAuthority::new().unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let [server, client] =
         ["CN=broker", "CN=ada"].map(|name| ca.issue(name, &["127.0.0.1"]).unwrap());
     let mut settings = BrokerConfig::new(folder.path().join("data"));

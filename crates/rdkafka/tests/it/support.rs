@@ -58,10 +58,8 @@ impl TestCluster {
 
     /// Writes `count` records of `size` bytes to each of the first partitions.
     pub(crate) fn fill(&self, partitions: i32, count: i32, size: usize) {
-        let (producer, value) = (
-            self.producer(&[("batch.size", "10000"), ("enable.idempotence", "true")]),
-            "v".repeat(size),
-        );
+        let producer = self.producer(&[("batch.size", "10000"), ("enable.idempotence", "true")]);
+        let value = "v".repeat(size);
         for index in 0..partitions * count {
             producer.send(record(&value).partition(index / count)).unwrap();
         }

@@ -44,7 +44,8 @@ impl<'a, 'de> Decoder<'a, 'de> {
     }
 
     fn enter_branch(&mut self, branches: &'a [NodeId]) -> Result<()> {
-        (self.node, self.branches) = (&self.nodes[*self.input.choice(branches)?.1], branches);
+        self.node = &self.nodes[*self.input.choice(branches)?.1];
+        self.branches = branches;
         Ok(())
     }
 
@@ -314,7 +315,8 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             }
             _ => {}
         }
-        let (node, (rust_enum, visitor)) = (self.node, variants::inspect(names, visitor)?);
+        let node = self.node;
+        let (rust_enum, visitor) = variants::inspect(names, visitor)?;
         let fits = rust_enum
             .variants
             .iter()

@@ -87,7 +87,8 @@ impl Printer<'_> {
         index: usize,
         mut input: Input<'_>,
     ) -> Result<bool> {
-        let (nodes, node) = (self.nodes, &self.nodes[branches[index]]);
+        let nodes = self.nodes;
+        let node = &self.nodes[branches[index]];
         let all = || branches.iter().map(|id| &nodes[*id]);
         let is_name = |key: &str| key == BYTES_KEY || all().any(|branch| branch.name == key);
         let is_object = |node: &&Node| matches!(node.kind, Kind::Record(_) | Kind::Map(_));
@@ -303,7 +304,8 @@ impl<'a> Encoder<'a> {
         value: &Value,
         out: &mut Vec<u8>,
     ) -> Result<usize> {
-        let (nodes, start) = (self.nodes, out.len());
+        let nodes = self.nodes;
+        let start = out.len();
         let all = || branches.iter().map(|id| &nodes[*id]).enumerate();
         let wrapper = value.as_object().filter(|members| members.len() == 1 && !self.is_in_default);
         let named = all().filter_map(|(index, node)| {
@@ -312,7 +314,9 @@ impl<'a> Encoder<'a> {
         let plain = all()
             .filter_map(|(index, node)| Some((index, node, value, Preference::of(node, value)?)));
         self.steps_left = self.steps_left.saturating_sub(branches.len() / 8);
-        let (mut chosen, mut rival, mut inner_error) = (None, None, None);
+        let mut chosen = None;
+        let mut rival = None;
+        let mut inner_error = None;
         for (index, node, value, preference) in named.chain(plain) {
             // By the specification, a default has the first branch that fits.
             if chosen.is_some_and(|(_, best)| best < preference || self.is_in_default) {

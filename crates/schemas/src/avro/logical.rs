@@ -108,7 +108,8 @@ impl Logical {
             }
             _ => return None,
         };
-        let (nanos, unit) = (duration.as_nanos(), self.unit_nanos());
+        let nanos = duration.as_nanos();
+        let unit = self.unit_nanos();
         i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0)
     }
 
@@ -118,7 +119,8 @@ impl Logical {
             Self::Decimal { scale, .. } => print_decimal(bytes, scale),
             Self::BigDecimal => {
                 let mut input = Input::new(bytes, false);
-                let (unscaled, scale) = (input.bytes().ok()?, input.int().ok()?);
+                let unscaled = input.bytes().ok()?;
+                let scale = input.int().ok()?;
                 match usize::try_from(scale) {
                     Ok(scale @ ..=SCALE_MAX) => print_decimal(unscaled, scale),
                     _ => Some(format!("{}E{:+}", print_decimal(unscaled, 0)?, -i64::from(scale))),
@@ -150,8 +152,8 @@ impl Logical {
             }
             Self::BigDecimal => {
                 let (text, exponent) = text.split_once('E').unwrap_or((text, "0"));
-                let (scale, mut out) =
-                    (text.split_once('.').map_or(0, |(_, fraction)| fraction.len()), Vec::new());
+                let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+                let mut out = Vec::new();
                 write_bytes(&parse_decimal(text, scale)?.to_signed_bytes_be(), &mut out);
                 write_long(
                     i32::try_from(scale).ok()?.checked_sub(exponent.parse().ok()?)?.into(),
@@ -186,8 +188,8 @@ fn print_decimal(bytes: &[u8], scale: usize) -> Option<String> {
 /// Returns the number times 10 to the power of `scale`.
 fn parse_decimal(text: &str, scale: usize) -> Option<BigInt> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let (fraction, digits) =
-        (fraction.trim_end_matches('0'), whole.strip_prefix('-').unwrap_or(whole));
+    let fraction = fraction.trim_end_matches('0');
+    let digits = whole.strip_prefix('-').unwrap_or(whole);
     let is_valid = text.len() <= 3 * DECIMAL_BYTES_MAX
         && fraction.len() <= scale
         && !digits.is_empty()

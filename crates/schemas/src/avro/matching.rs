@@ -43,7 +43,8 @@ pub(super) fn best<T>(
     wanted: &dyn fmt::Display,
     candidates: impl Iterator<Item = (T, Option<Fit>)>,
 ) -> Result<Option<T>> {
-    let (mut best, mut is_tied) = (None, false);
+    let mut best = None;
+    let mut is_tied = false;
     for (candidate, fit) in candidates {
         match (fit, &best) {
             (None, _) => {}
@@ -146,7 +147,8 @@ impl RustType {
         }
         match (self.avro?, node.type_of()) {
             (Type::Record, Type::Record) | (Type::Enum, Type::Enum) => {
-                let (name, fit) = (self.name?, name_fit(self.name?, node)?);
+                let name = self.name?;
+                let fit = name_fit(self.name?, node)?;
                 let is_reused = self.variant.is_some_and(|variant| !name.contains(variant));
                 Some(if is_reused { Fit::ReusedContent } else { Fit::TypeName(fit) })
             }

@@ -98,8 +98,8 @@ impl AvroSchema {
         value: &T,
         out: &mut Vec<u8>,
     ) -> Result<()> {
-        let (own, start) =
-            (OwnSchema { nodes: &self.nodes, first_variants: &variants.0 }, out.len());
+        let own = OwnSchema { nodes: &self.nodes, first_variants: &variants.0 };
+        let start = out.len();
         value.serialize(ValueWriter::new(&own, self.nodes.root(), out))?;
         if let Some(latest) = latest {
             let mut resolver = Resolver::new(&self.nodes, &latest.nodes, Loss::Refused);
@@ -144,7 +144,8 @@ impl Codec for AvroSchema {
     }
 
     fn encode_json(&self, _: &[i32], json: &[u8], out: &mut Vec<u8>) -> Result<()> {
-        let (value, start) = (serde_json::from_slice(json).map_err(not_json)?, out.len());
+        let value = serde_json::from_slice(json).map_err(not_json)?;
+        let start = out.len();
         json::Encoder::new(&self.nodes, json.len(), out).encode(self.nodes.root(), &value, out)?;
         self.finish_payload(out, start);
         Ok(())

@@ -20,7 +20,8 @@ const EXTRA_NAMES_MAX: usize = 5_000;
 
 /// The last text is the root. Each text can use the named types of the others.
 pub(super) fn parse<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Nodes> {
-    let (mut parser, mut root) = (Parser::default(), NodeId(0));
+    let mut parser = Parser::default();
+    let mut root = NodeId(0);
     for text in texts {
         parser.defined_in_text.clear();
         root = parser.parse(&parse_schema_json(&Format::Avro.standard_text(text))?, "")?;
@@ -134,7 +135,8 @@ impl Parser {
         let node = &mut self.nodes[id.0];
         node.aliases =
             aliases.iter().map(|alias| qualify(alias, namespace)).collect::<Result<_>>()?;
-        (node.logical, node.kind) = (logical_type_of(schema, &kind), kind);
+        node.logical = logical_type_of(schema, &kind);
+        node.kind = kind;
         Ok(id)
     }
 
@@ -257,8 +259,8 @@ fn logical_type_of(schema: &Value, kind: &Kind) -> Option<Logical> {
         ("timestamp-nanos" | "local-timestamp-nanos", Kind::Long) => timestamp(1),
         ("decimal", Kind::Bytes | Kind::Fixed(_)) => {
             let number = |value: &Value| usize::try_from(value.as_u64()?).ok();
-            let (precision, scale) =
-                (number(&schema["precision"])?, schema.get("scale").map_or(Some(0), number)?);
+            let precision = number(&schema["precision"])?;
+            let scale = schema.get("scale").map_or(Some(0), number)?;
             (precision > 0 && scale <= precision.min(SCALE_MAX))
                 .then_some(Logical::Decimal { precision, scale })?
         }

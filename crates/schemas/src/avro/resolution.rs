@@ -72,9 +72,12 @@ impl<'a> Resolver<'a> {
         mut to: &'a Node,
         input: &mut Input<'_>,
     ) -> Result<(&'a Node, &'a Node)> {
-        let (writer, reader, mut siblings) = (self.writer, self.reader, &[][..]);
+        let writer = self.writer;
+        let reader = self.reader;
+        let mut siblings = &[][..];
         if let Kind::Union(branches) = &from.kind {
-            (from, siblings) = (&writer[*input.choice(branches)?.1], branches);
+            from = &writer[*input.choice(branches)?.1];
+            siblings = branches;
         }
         if let Kind::Union(branches) = &to.kind {
             let fits = branches.iter().map(|id| schema_fit(from, &reader[*id])).enumerate();
@@ -108,7 +111,9 @@ impl<'a> Resolver<'a> {
         let has_names = from.is_named() || from.type_of() == Type::Union;
         let (from, to) =
             if is_same && !has_names { (from, to) } else { self.match_types(from, to, input)? };
-        let (writer, reader, out) = (self.writer, self.reader, &mut self.out);
+        let writer = self.writer;
+        let reader = self.reader;
+        let out = &mut self.out;
         if out.len() > self.limit {
             return Err(too_large());
         }
@@ -141,7 +146,8 @@ impl<'a> Resolver<'a> {
             }
             (Kind::Array(from_item), Kind::Array(to_item))
             | (Kind::Map(from_item), Kind::Map(to_item)) => {
-                let (start, mut count) = (out.len(), 0);
+                let start = out.len();
+                let mut count = 0;
                 input.items(|input, index| {
                     count += 1;
                     if matches!(from.kind, Kind::Map(_)) {
@@ -170,7 +176,10 @@ impl<'a> Resolver<'a> {
         to: &[Field],
         input: &mut Input<'_>,
     ) -> Result<()> {
-        let (writer, reader, record, first) = (self.writer, self.reader, *input, self.fields.len());
+        let writer = self.writer;
+        let reader = self.reader;
+        let record = *input;
+        let first = self.fields.len();
         let common = from.iter().zip(to).take_while(|(from, to)| from.name == to.name).count();
         for (index, field) in from.iter().enumerate() {
             self.fields.push(WrittenField {

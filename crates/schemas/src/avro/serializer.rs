@@ -429,7 +429,8 @@ impl Members<'_> {
 
     #[inline]
     fn write_field<T: Serialize + ?Sized>(&mut self, index: usize, value: &T) -> Result<()> {
-        let (field, start) = (self.fields.get(index).ok_or_else(too_many_fields)?, self.out.len());
+        let field = self.fields.get(index).ok_or_else(too_many_fields)?;
+        let start = self.out.len();
         let writer = ValueWriter::new(self.schema, &self.schema.nodes[field.node], self.out);
         value.serialize(writer).map_err(|error| error.in_field(&field.name))?;
         if index == self.count && start == self.start {
@@ -468,11 +469,14 @@ impl Members<'_> {
     /// Writes the rest of the record. Each field is either copied from where it was parked, or gets
     /// its default.
     fn write_remaining_fields(self) -> Result<()> {
-        let (nodes, end, mut used_bytes) = (self.schema.nodes, self.out.len(), 0);
+        let nodes = self.schema.nodes;
+        let end = self.out.len();
+        let mut used_bytes = 0;
         'fields: for (index, field) in self.fields.iter().enumerate().skip(self.count) {
             let mut parked = Input::new(&self.out[self.start..end], false);
             while let left @ 1.. = parked.rest.len() {
-                let (parked_index, length) = (parked.choice(self.fields)?.0, parked.bytes()?.len());
+                let parked_index = parked.choice(self.fields)?.0;
+                let length = parked.bytes()?.len();
                 if parked_index == index {
                     let field_end = end - parked.rest.len();
                     used_bytes += left - parked.rest.len();

@@ -77,7 +77,8 @@ struct Probe<'a>(&'a mut RustType);
 
 impl Probe<'_> {
     fn note<T>(self, avro: Type, name: Option<&'static str>) -> Result<T> {
-        (self.0.avro, self.0.name) = (Some(avro), name);
+        self.0.avro = Some(avro);
+        self.0.name = name;
         Err(probed())
     }
 }

@@ -259,7 +259,8 @@ impl<'a> Builder<'a> {
             node.same_value.push(("$ref", self.index_of(target)));
         }
         for (keyword, value) in schema.as_object().into_iter().flatten() {
-            let (keyword, members) = (keyword.as_str(), value.as_object().into_iter().flatten());
+            let keyword = keyword.as_str();
+            let members = value.as_object().into_iter().flatten();
             let subschemas = one_or_many(Some(value)).iter();
             if let Some(keyword) = SAME_VALUE.into_iter().find(|known| *known == keyword) {
                 node.same_value.extend(subschemas.map(|inner| (keyword, self.index_of(inner))));

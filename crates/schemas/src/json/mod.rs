@@ -91,7 +91,8 @@ impl JsonSchema {
             ));
         }
         check_patterns(&self.graph.patterns)?;
-        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+        let mut compiler = Compiler::new();
+        let mut schemas = Schemas::new();
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
         // Confluent's default.
         compiler.set_default_draft(Draft::V7);
@@ -205,7 +206,8 @@ impl Codec for JsonSchema {
 
 /// Removes the white space of valid JSON. Numbers and the order of members stay as they are.
 pub(crate) fn append_compact(json: &[u8], out: &mut Vec<u8>) {
-    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     out.extend(json.iter().filter(|byte| {
         is_in_string ^= **byte == b'"' && !is_escaped;
         is_escaped = **byte == b'\\' && !is_escaped;
@@ -292,7 +294,8 @@ fn is_multiple(number: &Number, step: &Number) -> Option<bool> {
         let (digits, exponent) = text.split_once('e')?;
         Some((digits.parse::<u64>().ok()?, exponent.parse::<i32>().ok()? + 1 - digits.len() as i32))
     };
-    let ((digits, exponent), (step, step_exponent)) = (split(number)?, split(step)?);
+    let (digits, exponent) = split(number)?;
+    let (step, step_exponent) = split(step)?;
     let rest =
         (step_exponent..exponent).fold(digits.checked_rem(step)?, |rest, _| rest * 10 % step);
     Some(exponent >= step_exponent && rest == 0)
@@ -301,7 +304,8 @@ fn is_multiple(number: &Number, step: &Number) -> Option<bool> {
 /// Reports the cause that is deepest in the data. Of the branches of a `oneOf`, that is usually the
 /// intended one.
 fn mismatch(error: &ValidationError<'_, '_>) -> Error {
-    let (mut open, mut deepest) = (vec![error], None::<&ValidationError<'_, '_>>);
+    let mut open = vec![error];
+    let mut deepest = None::<&ValidationError<'_, '_>>;
     while let Some(error) = open.pop() {
         open.extend(error.causes.iter().rev());
         let depth = |error: &ValidationError<'_, '_>| error.instance_location.tokens.len();

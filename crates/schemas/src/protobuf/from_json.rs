@@ -81,7 +81,8 @@ fn write_members<'a>(
     members: impl Iterator<Item = (&'a String, &'a Value)>,
     out: &mut Vec<u8>,
 ) -> Result<()> {
-    let (mut fields, mut unknown) = (BTreeMap::new(), Vec::new());
+    let mut fields = BTreeMap::new();
+    let mut unknown = Vec::new();
     for (name, json) in members {
         if name == UNKNOWN_KEY {
             unknown = decode_base64(json).ok_or_else(|| mismatch("base64", json).in_field(name))?;
@@ -128,7 +129,8 @@ fn has_null_value(field: &FieldInfo) -> bool {
 }
 
 fn write_field(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()> {
-    let (kind, start) = (field.kind(), out.len());
+    let kind = field.kind();
+    let start = out.len();
     if let Some(entry) = kind.as_message().filter(|_| field.is_map()) {
         let [key_field, value_field] =
             [entry.map_entry_key_field(), entry.map_entry_value_field()].map(FieldInfo::Declared);
@@ -178,7 +180,8 @@ fn remove_default(number: u32, start: usize, out: &mut Vec<u8>) {
 }
 
 fn write_value(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()> {
-    let (number, start) = (field.number(), out.len());
+    let number = field.number();
+    let start = out.len();
     if field.wire_type() != WireType::LengthDelimited {
         encode_key(number, field.wire_type(), out);
     }

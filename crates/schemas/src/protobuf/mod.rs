@@ -82,7 +82,8 @@ impl ProtobufSchema {
     }
 
     pub(crate) fn message_names(&self) -> Vec<String> {
-        let (mut names, mut open) = (Vec::new(), Vec::from_iter(self.file.messages()));
+        let mut names = Vec::new();
+        let mut open = Vec::from_iter(self.file.messages());
         open.reverse();
         while let Some(message) = open.pop() {
             names.extend((!message.is_map_entry()).then(|| message.full_name().to_owned()));
@@ -190,7 +191,8 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
         // This is checked here because the library panics when it tries to report it.
         Some(other) => return Err(Error::invalid_schema(format_args!("unknown syntax `{other}`"))),
     }
-    let (own_type, bytes) = (descriptor.descriptor(), descriptor.encode_to_vec());
+    let own_type = descriptor.descriptor();
+    let bytes = descriptor.encode_to_vec();
     check_limits(
         &DynamicMessage::decode(own_type, bytes.as_slice()).map_err(Error::invalid_schema)?,
     )?;
@@ -199,7 +201,8 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
 
 /// The library accepts these messages, and then panics on their data.
 fn check_message(message: &MessageDescriptor) -> Result<()> {
-    let (name, well_known) = (message.full_name(), DescriptorPool::global());
+    let name = message.full_name();
+    let well_known = DescriptorPool::global();
     if well_known
         .get_message_by_name(name)
         .is_some_and(|known| known.parent_file().name() != message.parent_file().name())

@@ -115,7 +115,8 @@ impl MessagePrinter<'_> {
 
     /// A well-known type gets its special form only if that form keeps its value.
     fn message(&mut self, descriptor: &MessageDescriptor, parts: &[WireValue<'_>]) -> Result<()> {
-        let (message, start) = (WireMessage::merge(descriptor, parts)?, self.json.out.len());
+        let message = WireMessage::merge(descriptor, parts)?;
+        let start = self.json.out.len();
         let bytes = || Vec::from_iter(parts.iter().flat_map(|part| part.bytes).copied());
         match JsonForm::of(descriptor) {
             form @ (JsonForm::OnlyField | JsonForm::Value) => {
@@ -150,7 +151,8 @@ impl MessagePrinter<'_> {
             return Ok(());
         }
         let url = str::from_utf8(message.last(1).bytes).map_err(Error::invalid_record)?;
-        let (descriptor, content) = (message_of_url(any, url)?, message.last(2));
+        let descriptor = message_of_url(any, url)?;
+        let content = message.last(2);
         self.json.key(TYPE_KEY)?;
         self.json.value(url)?;
         if JsonForm::of(&descriptor) == JsonForm::Object {

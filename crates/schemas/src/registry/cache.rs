@@ -102,8 +102,9 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
                     ));
                 }
                 None => {
-                    let ((sender, receiver), cache, own_key) =
-                        (watch::channel(None), Arc::clone(self), key.clone());
+                    let (sender, receiver) = watch::channel(None);
+                    let cache = Arc::clone(self);
+                    let own_key = key.clone();
                     drop(worker.spawn(async move {
                         let result = load.await.map(Arc::new);
                         if let Ok(value) = &result {
@@ -133,7 +134,8 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
             free.get_or_init(|| (key, value));
             return;
         }
-        let (old, mut size) = (self.others.load_full(), value.size());
+        let old = self.others.load_full();
+        let mut size = value.size();
         let kept = old.iter().take(ENTRIES_MAX - 1).take_while(|(_, value)| {
             size += value.size();
             size <= BYTES_MAX

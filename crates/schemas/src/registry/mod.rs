@@ -309,7 +309,8 @@ impl SchemaRegistry {
     pub async fn parse(&self, schema: &Schema) -> Result<ParsedSchema> {
         let mut resolution = Resolution::default();
         self.resolve(schema, &mut resolution).await?;
-        let (format, text) = (schema.format, schema.text.clone());
+        let format = schema.format;
+        let text = schema.text.clone();
         self.blocking(move || ParsedSchema::parse_registered(format, &text, &resolution.texts))
             .await
     }
@@ -324,7 +325,8 @@ impl SchemaRegistry {
         if self.settings().auto_registers {
             parsed.check_names()?;
         }
-        let (format, mut known) = (parsed.format(), Vec::new());
+        let format = parsed.format();
+        let mut known = Vec::new();
         for (name, text) in parsed.references() {
             let schema = with_references(format, text, &known)?;
             if self.settings().auto_registers {

@@ -82,7 +82,8 @@ impl Rest {
             .or(given.issuer_url.as_ref().map(|_| CredentialSource::OAuth))
             .or(given.token.as_ref().map(|_| CredentialSource::StaticToken))
             .or(given.user_info.as_ref().map(|_| CredentialSource::UserInfo));
-        let (mut authorization, mut oauth) = (None, None);
+        let mut authorization = None;
+        let mut oauth = None;
         match source {
             Some(CredentialSource::UserInfo) => {
                 authorization = Some(basic(
@@ -110,7 +111,8 @@ impl Rest {
             }
             Some(CredentialSource::Url) | None => {}
         }
-        let (mut servers, mut urls) = (Vec::new(), Vec::new());
+        let mut servers = Vec::new();
+        let mut urls = Vec::new();
         for url in required(settings.urls.as_ref(), "schema.registry.url")?.expose().split(',') {
             let (scheme, rest) = url.trim().split_once("://").unwrap_or(("", url));
             let (user_info, rest) =
@@ -149,7 +151,8 @@ impl Rest {
     ) -> Result<T> {
         let _permit = self.permits.acquire().await;
         let token = self.token().await?;
-        let (first, mut attempts) = (self.current.load(Ordering::Relaxed), 0);
+        let first = self.current.load(Ordering::Relaxed);
+        let mut attempts = 0;
         loop {
             let index = (first + attempts) % self.servers.len();
             let Server { http, authorization } = &self.servers[index];
@@ -187,7 +190,8 @@ impl Rest {
 
     async fn token(&self) -> Result<Option<Secret>> {
         let Some(oauth) = &self.oauth else { return Ok(None) };
-        let (mut token, now) = (oauth.token.lock().await, SystemTime::now());
+        let mut token = oauth.token.lock().await;
+        let now = SystemTime::now();
         if token.as_ref().is_none_or(|(_, refresh_at)| now >= *refresh_at) {
             let endpoint = Arc::clone(&oauth.endpoint);
             let fetched = tokio::task::spawn_blocking(move || endpoint.fetch()).await;
@@ -215,7 +219,8 @@ fn interpret<T: DeserializeOwned>(
     path: &str,
     server: &str,
 ) -> Result<T> {
-    let (status, body) = (response.status, response.body.expose());
+    let status = response.status;
+    let body = response.body.expose();
     let failure =
         |kind, text: &str| Error::new(kind, format_args!("the schema registry at {server} {text}"));
     let not_a_registry = || {

@@ -40,7 +40,8 @@ impl Worker {
 }
 
 fn start() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
-    let ((stop, stopped), (report, started)) = (oneshot::channel(), std::sync::mpsc::channel());
+    let (stop, stopped) = oneshot::channel();
+    let (report, started) = std::sync::mpsc::channel();
     // The runtime is created on its thread, because tokio cannot drop one within a task.
     std::thread::Builder::new().name("milena-registry".into()).spawn(move || {
         match Builder::new_current_thread().enable_all().build() {

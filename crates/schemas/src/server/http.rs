@@ -62,8 +62,8 @@ pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
     });
     // Each connection has a reference-counted marker. The count is higher while a request is
     // handled, which shows that the connection is busy.
-    let (mut connections, mut oldest_first) =
-        (JoinSet::new(), VecDeque::<(AbortHandle, Arc<()>)>::new());
+    let mut connections = JoinSet::new();
+    let mut oldest_first = VecDeque::<(AbortHandle, Arc<()>)>::new();
     loop {
         let Ok(stream) = listener.accept().await else {
             sleep(ACCEPT_BACKOFF).await;
@@ -78,10 +78,12 @@ pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
                 .iter()
                 .for_each(|(connection, _)| connection.abort());
         }
-        let (server, mark) = (Arc::clone(&server), Arc::new(()));
+        let server = Arc::clone(&server);
+        let mark = Arc::new(());
         let weak_mark = Arc::downgrade(&mark);
         let service = service_fn(move |request| {
-            let (server, mark) = (Arc::clone(&server), weak_mark.upgrade());
+            let server = Arc::clone(&server);
+            let mark = weak_mark.upgrade();
             async move {
                 let _mark = mark;
                 Ok::<_, Infallible>(server.respond(request).await)

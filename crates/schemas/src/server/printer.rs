@@ -215,10 +215,12 @@ impl Printer {
         let json_name = json_name.filter(|_| proto.extendee.is_none());
         let json_name = json_name.map(|name| format!("json_name = {}", quote(name)));
         let options = in_brackets(default.into_iter().chain(json_name).chain(assignments(options)));
-        let (name, number) = (proto.name(), proto.number());
+        let name = proto.name();
+        let number = proto.number();
         let type_name = match field.own_message() {
             Some(entry) if *is_map => {
-                let (key, value) = (entry.map_entry_key_field(), entry.map_entry_value_field());
+                let key = entry.map_entry_key_field();
+                let value = entry.map_entry_value_field();
                 format!("map<{}, {}>", type_name(&key.kind()), type_name(&value.kind()))
             }
             Some(group) => {
@@ -350,7 +352,8 @@ fn in_brackets(options: impl Iterator<Item = String>) -> String {
 }
 
 fn range_text(range: &RangeInclusive<i64>) -> String {
-    let (start, end) = (range.start(), range.end());
+    let start = range.start();
+    let end = range.end();
     if start == end { start.to_string() } else { format!("{start} to {end}") }
 }
 

@@ -94,7 +94,8 @@ impl Store {
             self.catch_up().await.map_err(store_error)?;
         }
         let permit = Arc::clone(&self.threads).acquire_owned().await;
-        let (view, request) = (Arc::clone(&self.view).read_owned().await, Arc::clone(request));
+        let view = Arc::clone(&self.view).read_owned().await;
+        let request = Arc::clone(request);
         let planned = spawn_blocking(move || {
             let _permit = permit;
             let outcome = api::respond(&view.state, &request)?;

@@ -36,7 +36,8 @@ impl WriteState for ProtobufWriter {
                 .ok_or_else(|| Error::config("the schema is not PROTOBUF"))?
                 .message(&path)
         };
-        let (mut open, mut seen) = (vec![(find(own)?, find(used)?)], HashSet::new());
+        let mut open = vec![(find(own)?, find(used)?)];
+        let mut seen = HashSet::new();
         while let Some((own, used)) = open.pop() {
             if seen.insert([&own, &used].map(|message| message.full_name().to_owned())) {
                 compare_fields(&own, &used, &mut open)?;

@@ -74,7 +74,8 @@ impl<P: ReadState> Readers<P> {
         part: Part,
         read: fn(&P, &Framed<'_>) -> Result<T>,
     ) -> Result<T> {
-        let (original, record) = (record, &*record.to_consumer_record());
+        let original = record;
+        let record = &*record.to_consumer_record();
         let unreadable = |error| {
             original.note_unreadable();
             in_record(error, record, part)
@@ -99,7 +100,8 @@ impl<P: ReadState> Readers<P> {
     /// Waits for a schema while the registry is down, for up to `max_wait`. An immediate error
     /// would lose records, because many programs log an error and continue with the next record.
     async fn wait_for(&self, id: SchemaId) -> Result<Arc<Reader<P>>> {
-        let (started_at, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let started_at = Instant::now();
+        let mut pause = FIRST_PAUSE;
         loop {
             let load = Box::pin(load(self.registry.clone(), id, Arc::clone(&self.target)));
             match self.cache.get(self.registry.worker(), id, load).await {
@@ -147,7 +149,8 @@ async fn load<P: ReadState>(
 
 impl<P: ReadState> Clone for Readers<P> {
     fn clone(&self) -> Self {
-        let (target, cache) = (Arc::clone(&self.target), Arc::clone(&self.cache));
+        let target = Arc::clone(&self.target);
+        let cache = Arc::clone(&self.cache);
         Self {
             registry: self.registry.clone(),
             target,

@@ -109,7 +109,8 @@ impl<P: WriteState> Writers<P> {
 impl Source {
     async fn load<P: WriteState>(self, topic: String, part: Part) -> Result<Writer<P>> {
         let Self { registry, schema, message } = self;
-        let (settings, own) = (registry.settings(), registry.parse(&schema).await?);
+        let settings = registry.settings();
+        let own = registry.parse(&schema).await?;
         let name = own.codec().record_name(&own.codec().find_message(message.as_deref())?);
         let name = name.ok_or_else(|| {
             Error::config("the subject name strategy needs a schema with a name or a title")
@@ -155,7 +156,8 @@ impl Source {
             })?;
             (SchemaId::Number(id).to_bytes(&indexes), None)
         };
-        let (size, shared) = (used.size(), registry.clone());
+        let size = used.size();
+        let shared = registry.clone();
         let prepared = registry
             .blocking(move || P::prepare(&own, &used, message.as_deref(), &shared))
             .await

@@ -38,7 +38,8 @@ async fn schemas_04_known_schema_needs_no_wait_and_no_request() -> TestResult {
     let readers = [(); 2].map(|()| AvroDeserializer::new(&registry));
     let writer = AvroSerializer::new(&registry, Schema::new(Format::Avro, "\"int\""))?;
     for id in 0..10 {
-        let (record, topic) = (record(&with_id(id, b"\x06")), id.to_string());
+        let record = record(&with_id(id, b"\x06"));
+        let topic = id.to_string();
         let _dropped = poll_once(readers[0].value::<i32>(&record));
         let all = tokio::try_join!(
             readers[0].value::<i32>(&record),
@@ -63,8 +64,8 @@ async fn schemas_16_unknown_id_is_asked_for_again() -> TestResult {
     let mut responses =
         [json(404, &json!({"error_code": 40403, "message": "Schema 9 not found"}))].into_iter();
     let server = ScriptedRegistry::start(move |_| responses.next().unwrap_or_else(int_schema));
-    let (reader, record) =
-        (AvroDeserializer::new(&SchemaRegistry::new(&server.url)?), record(&with_id(9, b"\x06")));
+    let reader = AvroDeserializer::new(&SchemaRegistry::new(&server.url)?);
+    let record = record(&with_id(9, b"\x06"));
     let error = reader.value::<i32>(&record).await.expect_err("unknown");
     assert_eq!(error.kind(), ErrorKind::NotFound);
     assert_error::<(), _>(
@@ -145,7 +146,9 @@ async fn schemas_06_processor_makes_no_dead_letter_in_an_outage() -> TestResult 
             .unwrap_or_else(int_schema)
     });
     let reader = AvroDeserializer::new(&SchemaRegistry::new(&server.url)?);
-    let (calls, seen, done) = (AtomicUsize::new(0), Mutex::new(Vec::new()), Notify::new());
+    let calls = AtomicUsize::new(0);
+    let seen = Mutex::new(Vec::new());
+    let done = Notify::new();
     let processor = consumer
         .process(Order::ByPartition)
         .dead_letter(&producer, "dlq")
@@ -183,7 +186,8 @@ async fn schemas_06_loop_that_skips_errors_loses_no_record() -> TestResult {
     let mut responses = [(401, String::new())].into_iter();
     let server = ScriptedRegistry::start(move |_| responses.next().unwrap_or_else(int_schema));
     let reader = AvroDeserializer::new(&SchemaRegistry::new(&server.url)?);
-    let (mut stream, mut seen) = (consumer.stream(), Vec::new());
+    let mut stream = consumer.stream();
+    let mut seen = Vec::new();
     for _ in 0..2 {
         seen.extend(reader.value::<i32>(&stream.next().await.ok_or("closed")??).await);
     }
@@ -214,8 +218,8 @@ async fn schemas_07_schema_with_rules_is_refused() -> TestResult {
             &json!({"id": 1, "subject": "s", "version": 1, "schema": "\"int\"", "ruleSet": rules}),
         )
     });
-    let (registry, reason) =
-        (SchemaRegistry::new(&server.url)?, "rule \"pii\" of type \"ENCRYPT\"");
+    let registry = SchemaRegistry::new(&server.url)?;
+    let reason = "rule \"pii\" of type \"ENCRYPT\"";
     assert_error(
         AvroDeserializer::new(&registry).value::<i32>(&record(&with_id(1, b"\0"))).await,
         reason,
@@ -308,8 +312,9 @@ async fn schemas_08_credentials_are_sent_and_never_shown() -> TestResult {
 
 #[tokio::test]
 async fn schemas_08_tls_checks_the_certificate() -> TestResult {
-    let (authority, other, mut ssl) =
-        (CertificateAuthority::new()?, CertificateAuthority::new()?, SslSettings::default());
+    let authority = CertificateAuthority::new()?;
+    let other = CertificateAuthority::new()?;
+    let mut ssl = SslSettings::default();
     let issued = authority.issue("CN=registry", &["127.0.0.1"])?;
     ssl.set("ssl.keystore.key", issued.key.expose())?;
     ssl.set("ssl.keystore.certificate.chain", &issued.certificate)?;

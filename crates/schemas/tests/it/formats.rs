@@ -204,8 +204,10 @@ fn schemas_03_reader_schema_has_avros_rules() -> TestResult {
     let event = |name: &str, field: &str| {
         avro_record(name, &json!([{"name": field, "type": "int", "default": 0}]))
     };
-    let (first, second) = (event("a.Event", "x"), event("b.Event", "y"));
-    let (one, both) = (parse(Format::Avro, &second)?, parse(Format::Avro, json!([first, second]))?);
+    let first = event("a.Event", "x");
+    let second = event("b.Event", "y");
+    let one = parse(Format::Avro, &second)?;
+    let both = parse(Format::Avro, json!([first, second]))?;
     assert_eq!(one.read_avro::<Value>(b"\x02", Some(&both))?, json!({"y": 1}));
     Ok(())
 }

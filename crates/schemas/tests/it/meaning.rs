@@ -74,8 +74,8 @@ fn read<T: DeserializeOwned>(writer: &Value, data: &[u8]) -> milena_schemas::Res
 
 #[tokio::test]
 async fn schemas_13_new_branch_does_not_turn_a_payment_into_a_failure() -> TestResult {
-    let (old, new) =
-        (json!(["Created", "Paid"].map(event)), json!(["Created", "Failed", "Paid"].map(event)));
+    let old = json!(["Created", "Paid"].map(event));
+    let new = json!(["Created", "Failed", "Paid"].map(event));
     assert_eq!(write(&serializer(&old, &new)?, &Event::Paid(Paid { id: 1 })).await?, [4, 2]);
     Ok(())
 }
@@ -152,13 +152,15 @@ async fn schemas_13_no_match_or_several_matches_are_errors() -> TestResult {
         Cents(i64),
         Points(i64),
     }
-    let (paid, twins) = (Event::Paid(Paid { id: 1 }), json!(["a.Paid", "b.Paid"].map(event)));
+    let paid = Event::Paid(Paid { id: 1 });
+    let twins = json!(["a.Paid", "b.Paid"].map(event));
     let others = json!(["Created", "Failed"].map(event));
     assert_error(write(&serializer(&others, &others)?, &paid).await, "variant Paid does not fit");
     assert_error(write(&serializer(&twins, &twins)?, &paid).await, "more than one match");
     assert_error(read::<Event>(&twins, &[2, 2]), "more than one match");
     assert_error(read::<Amount>(&json!(["long", "string"]), &[0, 2]), "more than one match");
-    let (writer, reader) = (parse(Format::Avro, event("c.Paid"))?, parse(Format::Avro, twins)?);
+    let writer = parse(Format::Avro, event("c.Paid"))?;
+    let reader = parse(Format::Avro, twins)?;
     assert_error(writer.read_avro::<Value>(&[2], Some(&reader)), "more than one match");
     assert_error(encode(&reader, r#"{"id":1}"#), "fits both a.Paid and b.Paid");
     Ok(())
@@ -166,7 +168,8 @@ async fn schemas_13_no_match_or_several_matches_are_errors() -> TestResult {
 
 #[tokio::test]
 async fn schemas_13_default_of_an_enum_replaces_a_missing_symbol() -> TestResult {
-    let (old, new) = (states(&["Unknown", "Open"]), states(&["Closed", "Late", "Unknown"]));
+    let old = states(&["Unknown", "Open"]);
+    let new = states(&["Closed", "Late", "Unknown"]);
     assert_eq!(write(&serializer(&old, &new)?, &State::Open).await?, [4]);
     assert_error(write(&serializer(&new, &new)?, &State::Open).await, "lacks `Open`");
     assert_eq!(read::<State>(&new, &[2])?, State::Unknown);
@@ -192,8 +195,8 @@ async fn schemas_13_fields_are_written_by_name_in_each_order() -> TestResult {
     for order in orders.filter(|order| (0..4).all(|index| order.contains(&index))) {
         let schema =
             json!({"type": "record", "name": "Row", "fields": order.map(|index| &fields[index].0)});
-        let (serializer, expected) =
-            (serializer(&schema, &schema)?, order.map(|index| fields[index].1).concat());
+        let serializer = serializer(&schema, &schema)?;
+        let expected = order.map(|index| fields[index].1).concat();
         assert_eq!(write(&serializer, &row).await?, expected);
         assert_eq!(write(&serializer, &json!(row)).await?, expected);
         assert_error(
@@ -258,8 +261,8 @@ async fn schemas_13_event_has_the_branch_of_its_name_or_none() -> TestResult {
     check("Refunded", Change::Refunded(OrderPaid { id: 1 })).await?;
     check("OrderPaid", Change::Paid(OrderPaid { id: 1 })).await?;
     check("OrderPaid", Some(OrderPaid { id: 1 })).await?;
-    let (both, refund) =
-        (json!(["OrderPaid", "Refunded"].map(event)), Refunded(OrderPaid { id: 1 }));
+    let both = json!(["OrderPaid", "Refunded"].map(event));
+    let refund = Refunded(OrderPaid { id: 1 });
     assert_error(read::<Refunded>(&both, &[0, 2]), "OrderPaid does not match");
     let mut longer = both;
     longer[1]["fields"] =
@@ -301,8 +304,8 @@ async fn schemas_13_two_rust_values_never_get_the_same_bytes() -> TestResult {
 
 #[tokio::test]
 async fn schemas_13_latest_version_gets_the_whole_value_or_nothing() -> TestResult {
-    let (paid, decimal) =
-        (json!({"id": 1}), json!({"type": "bytes", "logicalType": "decimal", "precision": 4}));
+    let paid = json!({"id": 1});
+    let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 4});
     for (own, latest, value, reason) in [
         (event("Paid"), event("Failed"), &paid, "Failed cannot read"),
         (
@@ -400,7 +403,8 @@ fn schemas_13_field_that_serde_buffers_does_not_guess_its_branch() -> TestResult
     let kind = json!({"type": "enum", "name": "Kind", "symbols": ["Payment"]});
     let fields = json!([{"name": "event", "type": (["Failed", "Paid"].map(event))}, {"name": "kind", "type": kind}]);
     let mut row = json!({"type": "record", "name": "Row", "fields": fields});
-    let (failed, paid) = (&[0, 2, 0], &[2, 2, 0]);
+    let failed = &[0, 2, 0];
+    let paid = &[2, 2, 0];
     assert_error(read::<Untagged>(&row, failed), "cannot tell it from Paid");
     assert_error(read::<Flat>(&row, failed), "cannot tell it from Paid");
     assert_error(read::<Internal>(&row, failed), "cannot tell it from Paid");
@@ -541,13 +545,14 @@ async fn schemas_14_protobuf_message_is_kept() -> TestResult {
     let text = "message Paid { optional int32 n = 1; } message Refunded { optional int32 n = 1; }";
     let registry = registry_with(Format::Protobuf, text, "false")?;
     for data in [&[0, 8, 5][..], &[2, 2, 8, 5], &[2, 2]].map(|data| with_id(1, data)) {
-        let (mut printed, mut written) = (Vec::new(), Vec::new());
+        let mut printed = Vec::new();
+        let mut written = Vec::new();
         JsonDecoder::new(&registry).decode(&record(&data), Part::Value, &mut printed).await?;
         JsonEncoder::for_id(&registry, 1, None).await?.encode(&printed, &mut written)?;
         assert_eq!(written, data);
     }
-    let (payments, refund) =
-        (JsonEncoder::for_id(&registry, 1, Some("Paid")).await?, r#"{"@type":"Refunded"}"#);
+    let payments = JsonEncoder::for_id(&registry, 1, Some("Paid")).await?;
+    let refund = r#"{"@type":"Refunded"}"#;
     assert_error(payments.encode(refund.as_bytes(), &mut Vec::new()), "`Refunded`, not `Paid`");
     assert_error(encode(payments.schema(), refund), "`Refunded`, not `Paid`");
     Ok(())
@@ -558,7 +563,8 @@ async fn schemas_14_first_message_does_not_become_that_of_another_version() -> T
     let [paid, refunded] =
         ["Paid", "Refunded"].map(|name| format!("message {name} {{ optional int32 n = 1; }}"));
     let target = registry_with(Format::Protobuf, &format!("{refunded} {paid}"), "false")?;
-    let (encoder, mut written) = (JsonEncoder::for_id(&target, 1, None).await?, Vec::new());
+    let encoder = JsonEncoder::for_id(&target, 1, None).await?;
+    let mut written = Vec::new();
     let print = async |other: &str| {
         decode(&parse(Format::Protobuf, format!("{paid} {other}"))?, &with_id(1, &[0, 8, 5])).await
     };
@@ -693,7 +699,8 @@ async fn schemas_15_unusual_names_are_read_but_not_registered() -> TestResult {
         let text =
             json!({"type": "record", "name": "Value", "namespace": namespace, "fields": fields})
                 .to_string();
-        let (registry, value) = (registry_with(Format::Avro, &text, "false")?, json!({field: 1}));
+        let registry = registry_with(Format::Avro, &text, "false")?;
+        let value = json!({field: 1});
         assert_eq!(
             AvroDeserializer::new(&registry).value::<Value>(&record(&with_id(1, &[2]))).await?,
             value
@@ -749,8 +756,10 @@ async fn schemas_03_no_conversion_changes_what_a_value_means() -> TestResult {
     let is_plain = |kind: &Value| kind.is_string() && kind != "string";
     for (types, data) in [(strings, &b"\0\x06\x021\x02"[..]), (numbers, b"\0\x0e")] {
         for (from, to) in types.iter().flat_map(|from| types.iter().map(move |to| (from, to))) {
-            let (own, other) = (json!([from, "null"]), json!([to, "null"]));
-            let (writer, reader) = (parse(Format::Avro, &own)?, parse(Format::Avro, &other)?);
+            let own = json!([from, "null"]);
+            let other = json!([to, "null"]);
+            let writer = parse(Format::Avro, &own)?;
+            let reader = parse(Format::Avro, &other)?;
             let is_same = decode(&writer, data).await? == decode(&reader, data).await?;
             let is_narrowed = base(from) == "long" && base(to) == "int";
             let expected = (is_same || is_plain(from) || is_plain(to)) && !is_narrowed;

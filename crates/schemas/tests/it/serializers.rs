@@ -58,7 +58,9 @@ async fn write<T: Sync>(
 
 fn consumed(written: RecordBuf) -> ConsumerRecord {
     let mut record = record(&[]);
-    (record.key, record.value, record.headers) = (written.key, written.value, written.headers);
+    record.key = written.key;
+    record.value = written.value;
+    record.headers = written.headers;
     record
 }
 
@@ -147,7 +149,8 @@ async fn schemas_01_producer_sends_keys_and_replaces_old_id_headers() -> TestRes
 
     let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
     consumer.assign([(TopicPartition::new("t", 0), StartAt::Beginning)])?;
-    let (reader, mut stream) = (AvroDeserializer::new(&registry), consumer.stream());
+    let reader = AvroDeserializer::new(&registry);
+    let mut stream = consumer.stream();
     for expected in [Some(ORDER), None] {
         let record = stream.next().await.ok_or("closed")??;
         assert_eq!(
@@ -168,7 +171,8 @@ async fn schemas_01_producer_sends_keys_and_replaces_old_id_headers() -> TestRes
 /// prefix or a header, and keeps the rest.
 #[tokio::test]
 async fn schemas_01_each_part_is_read_as_it_was_last_written() -> TestResult {
-    let (cluster, mut steps) = (cluster().await?, Vec::new());
+    let cluster = cluster().await?;
+    let mut steps = Vec::new();
     for place in ["PrefixSchemaIdSerializer", "HeaderSchemaIdSerializer"] {
         let registry = client(
             &cluster,
@@ -182,8 +186,8 @@ async fn schemas_01_each_part_is_read_as_it_was_last_written() -> TestResult {
         let mut record = consumed(Record::to("t").headers(&[Header::new("own", "1")]).to_owned());
         let mut expected = [None, None];
         for count in 1..=3 {
-            let ((part, serializer), order) =
-                (&steps[pipeline >> (2 * count - 2) & 3], Order { count });
+            let (part, serializer) = &steps[pipeline >> (2 * count - 2) & 3];
+            let order = Order { count };
             record =
                 consumed(serializer.serialize_record(Record::from(&record), *part, &order).await?);
             expected[usize::from(*part == Part::Value)] = Some(order);
@@ -209,8 +213,8 @@ async fn schemas_02_strategies_name_the_subject() -> TestResult {
 #[tokio::test]
 async fn schemas_02_settings_choose_the_version() -> TestResult {
     let cluster = cluster().await?;
-    let (registry, newer) =
-        (client(&cluster, &[])?, avro(r#",{"name":"gift","type":"boolean","default":true}"#));
+    let registry = client(&cluster, &[])?;
+    let newer = avro(r#",{"name":"gift","type":"boolean","default":true}"#);
     let looking =
         AvroSerializer::new(&client(&cluster, &[("auto.register.schemas", "false")])?, avro(""))?;
     let latest = client(&cluster, &[("use.latest.version", "true")])?;
@@ -273,7 +277,8 @@ async fn schemas_10_value_that_does_not_fit_names_its_field() -> TestResult {
     let [lenient, strict] =
         ["false", "true"].map(|value| client(&cluster, &[("json.fail.invalid.schema", value)]));
     let writer = JsonSerializer::new(&lenient?, small)?;
-    let (reader, record) = (JsonDeserializer::new(&registry), write(&writer, "j", &ORDER).await?);
+    let reader = JsonDeserializer::new(&registry);
+    let record = write(&writer, "j", &ORDER).await?;
     assert_eq!(reader.value::<Order>(&record).await?, ORDER);
     assert_error(JsonDeserializer::new(&strict?).value::<Order>(&record).await, "field `count`: ");
     assert_error(
@@ -286,7 +291,8 @@ async fn schemas_10_value_that_does_not_fit_names_its_field() -> TestResult {
 #[tokio::test]
 async fn subjects_are_checked_and_deleted() -> TestResult {
     let cluster = cluster().await?;
-    let (registry, subject) = (client(&cluster, &[])?, "a/b c");
+    let registry = client(&cluster, &[])?;
+    let subject = "a/b c";
     let [int, long, text] =
         ["\"int\"", "\"long\"", "\"string\""].map(|text| Schema::new(Format::Avro, text));
     let ids = [registry.register(subject, &int).await?, registry.register(subject, &long).await?];
@@ -313,7 +319,8 @@ async fn subjects_are_checked_and_deleted() -> TestResult {
 
 #[tokio::test]
 async fn imports_of_a_file_are_registered_under_their_names() -> TestResult {
-    let (cluster, folder) = (cluster().await?, tempfile::tempdir()?);
+    let cluster = cluster().await?;
+    let folder = tempfile::tempdir()?;
     for (name, text) in [
         ("a", "import 'b.proto'; message A { optional B b = 1; }"),
         ("b", "import 'c.proto'; message B { optional C c = 1; }"),
@@ -340,8 +347,8 @@ async fn share_record_is_redelivered_exactly_if_it_could_not_be_read() -> TestRe
     const WAYS: usize = 8;
     let cluster = cluster().await?;
     let registry = client(&cluster, &[])?;
-    let (avro_reader, json_reader) =
-        (AvroDeserializer::new(&registry), JsonDeserializer::new(&registry));
+    let avro_reader = AvroDeserializer::new(&registry);
+    let json_reader = JsonDeserializer::new(&registry);
     let protobuf_reader = ProtobufDeserializer::new(&registry, "shop.Outer.Order");
     let can_read = async |record: &ShareRecord| match record.offset as usize % WAYS {
         0 => avro_reader.value::<Order>(record).await.is_ok(),
@@ -380,8 +387,9 @@ async fn share_record_is_redelivered_exactly_if_it_could_not_be_read() -> TestRe
     let mut queue = Consumer::builder(cluster.bootstrap()).share_group("g").build()?;
     queue.subscribe(["t"])?;
 
-    let (end, mut unreadable, mut redelivered) =
-        (i64::try_from(samples.len() * WAYS)?, Vec::new(), Vec::new());
+    let end = i64::try_from(samples.len() * WAYS)?;
+    let mut unreadable = Vec::new();
+    let mut redelivered = Vec::new();
     loop {
         for record in queue.poll().await?.ok_or("closed")? {
             if record.offset == end {

@@ -98,7 +98,8 @@ fn serve(
     stream: impl Read + Write,
     respond: &mut impl FnMut(&str) -> (u16, String),
 ) -> io::Result<()> {
-    let (mut stream, mut request) = (BufReader::new(stream), String::new());
+    let mut stream = BufReader::new(stream);
+    let mut request = String::new();
     while stream.read_line(&mut request)? > 2 {}
     let length =
         request.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());

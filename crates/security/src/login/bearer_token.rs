@@ -23,7 +23,8 @@ impl BearerToken {
     /// Returns a JWT without a signature. Only for tests.
     pub fn unsecured(user: &str, lifetime: Duration) -> Self {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let (iat, exp) = (now.as_secs(), now.saturating_add(lifetime).as_secs());
+        let iat = now.as_secs();
+        let exp = now.saturating_add(lifetime).as_secs();
         let escape = |c| match c {
             '\0'..' ' | '"' | '\\' => format!("\\u{:04x}", u32::from(c)),
             _ => c.to_string(),

@@ -38,9 +38,10 @@ impl AwsKeys {
         };
         let time = time.to_string().replace(['-', ':'], "");
         let scope_parts = [&time[.."YYYYMMDD".len()], region, "kafka-cluster", "aws4_request"];
-        let (scope, host) = (scope_parts.join("/"), format!("kafka.{region}.amazonaws.com"));
-        let (credential, lifetime) =
-            (format!("{}/{scope}", self.access_key_id), LIFETIME.as_secs().to_string());
+        let scope = scope_parts.join("/");
+        let host = format!("kafka.{region}.amazonaws.com");
+        let credential = format!("{}/{scope}", self.access_key_id);
+        let lifetime = LIFETIME.as_secs().to_string();
         // The signature requires this alphabetical order.
         let mut query = vec![
             ("Action", "kafka-cluster:Connect"),

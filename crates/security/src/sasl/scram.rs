@@ -38,7 +38,8 @@ pub fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
         let mut rest = 0;
         for byte in &mut number {
             let part = rest << 8 | usize::from(*byte);
-            (*byte, rest) = ((part / 36) as u8, part % 36);
+            *byte = (part / 36) as u8;
+            rest = part % 36;
         }
         salt.insert(0, b"0123456789abcdefghijklmnopqrstuvwxyz"[rest]);
     }

@@ -82,8 +82,9 @@ impl<'a> Reader<'a> {
         let mut store = Jks::default();
         let _magic_and_version = self.0.split_off(..8)?;
         for _ in 0..self.read_number(4)? {
-            let (kind, _alias, _created_at) =
-                (self.read_number(4)?, self.read_field(2)?, self.0.split_off(..8)?);
+            let kind = self.read_number(4)?;
+            let _alias = self.read_field(2)?;
+            let _created_at = self.0.split_off(..8)?;
             match kind {
                 KEY_ENTRY => {
                     let key = self.read_field(4)?.to_vec();

@@ -72,7 +72,8 @@ fn extend(mut provider: CryptoProvider) -> CryptoProvider {
 /// # Errors
 /// The key is damaged or not supported.
 pub fn signing_key(key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>> {
-    let (key, keys) = (Zeroizing::new(key), provider()?.key_provider);
+    let key = Zeroizing::new(key);
+    let keys = provider()?.key_provider;
     let loaded =
         rsa_pss::load_key(&key, keys).or_else(|| keys.load_private_key(key.clone_key()).ok());
     #[cfg(feature = "p521")]

@@ -201,8 +201,8 @@ impl SslSettings {
             (None, Some(_), None) => bail!("ssl.keystore.certificate.chain needs ssl.keystore.key"),
             _ => {}
         }
-        let (password, key_password) =
-            (self.keystore.password.as_ref(), self.key_password.as_ref());
+        let password = self.keystore.password.as_ref();
+        let key_password = self.key_password.as_ref();
         let key_store = StoreSettings {
             location: self.key_location.clone(),
             password: None,

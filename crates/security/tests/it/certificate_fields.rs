@@ -22,8 +22,8 @@ fn fields_are_those_of_x509_cert() {
     {
         // The system can have a root that x509-cert refuses.
         let Ok(certificate) = Certificate::from_der(&der) else { continue };
-        let (ours, theirs) =
-            (CertificateFields::parse(&der).unwrap(), certificate.tbs_certificate());
+        let ours = CertificateFields::parse(&der).unwrap();
+        let theirs = certificate.tbs_certificate();
         assert_eq!(ours.is_version_1, theirs.version() == Version::V1);
         assert_eq!(ours.is_self_issued, theirs.subject() == theirs.issuer());
         assert_eq!(

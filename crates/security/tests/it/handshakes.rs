@@ -85,7 +85,8 @@ fn security_01_tls_needs_no_process_wide_provider() {
 
 #[test]
 fn security_03_host_or_address_is_checked() {
-    let (client, server) = (client("ca.pem", &[]), server(CHAIN));
+    let client = client("ca.pem", &[]);
+    let server = server(CHAIN);
     for (host, sni) in [("localhost.", Some("localhost")), ("127.0.0.1", None)] {
         assert_eq!(connect(&client, host, &server).unwrap().server_name(), sni);
     }
@@ -251,7 +252,9 @@ fn security_10_certificate_is_sent_only_if_its_ca_is_named() {
 
 #[test]
 fn security_13_session_is_resumed_without_early_data() {
-    let (client, first, restarted) = (client("ca.pem", &[]), server(CHAIN), server(CHAIN));
+    let client = client("ca.pem", &[]);
+    let first = server(CHAIN);
+    let restarted = server(CHAIN);
     for (server, kind) in [
         (&first, HandshakeKind::Full),
         (&first, HandshakeKind::Resumed),

@@ -31,7 +31,8 @@ fn serve<T: Send + 'static>(
 }
 
 fn read_head(stream: &mut dyn Read) -> io::Result<String> {
-    let (mut head, mut byte) = (String::new(), [0]);
+    let mut head = String::new();
+    let mut byte = [0];
     while !head.ends_with("\r\n\r\n") {
         stream.read_exact(&mut byte)?;
         head.push(byte[0].into());
@@ -174,8 +175,8 @@ fn https_goes_through_the_proxy() {
         let head = read_head(&mut client).unwrap();
         let mut server = TcpStream::connect(server_address).unwrap();
         client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n").unwrap();
-        let (mut from_client, mut to_server) =
-            (client.try_clone().unwrap(), server.try_clone().unwrap());
+        let mut from_client = client.try_clone().unwrap();
+        let mut to_server = server.try_clone().unwrap();
         thread::spawn(move || io::copy(&mut from_client, &mut to_server));
         io::copy(&mut server, &mut client).unwrap();
         client.shutdown(std::net::Shutdown::Write).unwrap();

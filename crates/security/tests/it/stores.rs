@@ -29,8 +29,8 @@ fn security_07_key_and_chain_can_have_any_order() {
 
 #[test]
 fn security_07_incomplete_or_double_stores_are_refused() {
-    let (key, chain) =
-        (("keystore.key", &*read("leaf.key")), ("keystore.certificate.chain", &*read("leaf.pem")));
+    let key = ("keystore.key", &*read("leaf.key"));
+    let chain = ("keystore.certificate.chain", &*read("leaf.pem"));
     let trusted = ("truststore.certificates", chain.1);
     for (pairs, expected) in [
         (&[key][..], "needs ssl.keystore.certificate.chain"),
@@ -117,7 +117,8 @@ fn security_09_content_decides_between_jks_and_pkcs12() {
 
 #[test]
 fn security_09_jks_truststore_needs_no_password() {
-    let (bytes, mut settings) = (std::fs::read(path("trust.jks")).unwrap(), ssl(&[]));
+    let bytes = std::fs::read(path("trust.jks")).unwrap();
+    let mut settings = ssl(&[]);
     for end in 0..=bytes.len() {
         settings.truststore.certificates = Some(bytes[..end].to_vec().into());
         assert_eq!(settings.truststore().is_ok(), end == bytes.len(), "{end} bytes");

@@ -132,7 +132,8 @@ fn security_58_certificate_that_is_only_for_encryption_cannot_log_in() {
 #[test]
 fn security_58_peer_with_ca_true_cannot_sign_without_key_cert_sign() {
     let chain = chain("of-no-signer");
-    let (user, root) = (&chain[1], &chain[2]);
+    let user = &chain[1];
+    let root = &chain[2];
     for trusted in [root, user] {
         assert_eq!(verify(vec![trusted.clone()], &chain[1..2], 2100), Ok(()));
         assert!(verify(vec![trusted.clone()], &chain[..2], 2100).is_err());
@@ -173,8 +174,8 @@ fn security_59_server_can_have_a_p521_or_pss_key() {
         [("p521", "TLSv1.3"), ("p521", "TLSv1.2"), ("pss", "TLSv1.3"), ("pss-sha384", "TLSv1.3")]
     {
         connect_with(version, &server_with(name, name)).expect(name);
-        let (key, chain) =
-            (read(&format!("unusual/{name}.key")), read(&format!("unusual/{name}.pem")));
+        let key = read(&format!("unusual/{name}.key"));
+        let chain = read(&format!("unusual/{name}.pem"));
         assert!(
             ssl(&[("keystore.key", &key), ("keystore.certificate.chain", &chain)])
                 .identity()

@@ -226,7 +226,8 @@ fn security_38_unknown_user_looks_like_a_wrong_password() {
 
 #[test]
 fn security_38_recorded_proof_fails_in_another_login() {
-    let (mut first, mut second) = (TestConnection::new(), TestConnection::new());
+    let mut first = TestConnection::new();
+    let mut second = TestConnection::new();
     let challenge = first.scram_challenge("ada");
     let proof = challenge.final_message(&keys("right"));
     let response = first.token(&proof);

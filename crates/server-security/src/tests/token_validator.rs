@@ -61,7 +61,8 @@ fn url_of(file: &NamedTempFile) -> String {
 }
 
 fn provider() -> (ProviderKey, NamedTempFile, Arc<SaslServerConfig>) {
-    let (key, file) = (ProviderKey::new("first"), NamedTempFile::new().unwrap());
+    let key = ProviderKey::new("first");
+    let file = NamedTempFile::new().unwrap();
     key.publish(&file);
     let listener = listener_at(&url_of(&file), &[]).unwrap();
     (key, file, listener)
@@ -176,10 +177,8 @@ fn security_39_rsa_keys_come_over_https() {
 fn security_39_listener_needs_keys_audience_and_issuer() {
     let (_, file, _) = provider();
     for claim in ["audience", "issuer"] {
-        let (expected, allow) = (
-            format!("sasl.oauthbearer.expected.{claim}"),
-            format!("sasl.oauthbearer.allow.unverified.{claim}"),
-        );
+        let expected = format!("sasl.oauthbearer.expected.{claim}");
+        let allow = format!("sasl.oauthbearer.allow.unverified.{claim}");
         assert!(
             listener_at(&url_of(&file), &[(&expected, "")])
                 .unwrap_err()

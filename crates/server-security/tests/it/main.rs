@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 /// Returns the number of cases, and the ids of those with a different result than Wycheproof's.
 fn run(groups: &str) -> (usize, Vec<u64>) {
-    let (mut count, mut different) = (0, Vec::new());
+    let mut count = 0;
+    let mut different = Vec::new();
     for group in serde_json::from_str::<Vec<Value>>(groups).unwrap() {
         let public = &group["public"];
         let set =

@@ -21,8 +21,8 @@ const RECORDS: [(&str, Option<&str>); 4] =
 
 /// The batch at an offset, which was written after that many seconds.
 fn batch(base_offset: u8, partition_leader_epoch: i32) -> RecordBatch {
-    let ((key, value), mut builder) =
-        (RECORDS[usize::from(base_offset)], BatchBuilder::new(Vec::new()));
+    let (key, value) = RECORDS[usize::from(base_offset)];
+    let mut builder = BatchBuilder::new(Vec::new());
     builder.append(
         client_clock_ms(secs(base_offset.into())),
         Some(key.as_bytes()),
@@ -40,8 +40,8 @@ fn log(history: &mut History) -> &mut ArchivedLog {
 /// The kinds of errors that are found in a topic with these settings, whose replica has kept the
 /// records at these offsets.
 fn found(settings: &[(&str, &str)], kept: &[u8], change: impl FnOnce(&mut History)) -> Vec<String> {
-    let (mut history, config) =
-        (History::default(), LogConfig::from_pairs(settings.iter().copied()).unwrap());
+    let mut history = History::default();
+    let config = LogConfig::from_pairs(settings.iter().copied()).unwrap();
     log(&mut history).compactable = config.cleanup_policy.compact.then(Compactable::default);
     (0..4).for_each(|offset| log(&mut history).push(batch(offset, 0), Duration::ZERO));
     history.cluster.log_configs.insert(TOPIC.to_owned(), vec![config]);

@@ -7,8 +7,8 @@ pub(super) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     for event in &history.consumers.events {
         let Step::Passed { offsets, is_hole: true } = &event.step else { continue };
-        let (topic_id, partition) =
-            (history.archive.topic_id(event.partition.0), event.partition.1);
+        let topic_id = history.archive.topic_id(event.partition.0);
+        let partition = event.partition.1;
         if !offsets
             .clone()
             .all(|offset| history.may_be_removed(topic_id, partition, offset, event.at))

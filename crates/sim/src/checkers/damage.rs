@@ -84,7 +84,9 @@ fn compare_replicas(history: &History, one: &StoredLog, other: &StoredLog, verdi
             None => (true, history.cluster.has_damaged_segments.then_some(Excuse::GapInLeader)),
         };
         let violation = differs.then(|| {
-            let (view, own, found) = (&one.view, batch.header(), found.map(RecordBatch::header));
+            let view = &one.view;
+            let own = batch.header();
+            let found = found.map(RecordBatch::header);
             format!(
                 "replicas differ: {}-{} of b{} has {own:?}, but b{} has {found:?}",
                 view.topic, view.partition, one.broker, other.broker

@@ -42,8 +42,8 @@ type Violation = Option<(&'static str, String)>;
 
 fn check_loss(log: &ArchivedLog) -> Violation {
     let loss = log.losses.first()?;
-    let (from, to) =
-        (loss.batches.first()?.header().base_offset, loss.batches.last()?.header().next_offset());
+    let from = loss.batches.first()?.header().base_offset;
+    let to = loss.batches.last()?.header().next_offset();
     Some((
         "lost committed records",
         format!("has lost {from}..{to} at {:?} with the leader b{}", loss.at, loss.leader),
@@ -67,8 +67,8 @@ fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Ver
                 format!("starts at {start_offset}, behind the committed records"),
             ));
         }
-        let (now_ms, mut newer_bytes) =
-            (client_clock_ms(at + cluster.clock_skew_max), remaining_bytes);
+        let now_ms = client_clock_ms(at + cluster.clock_skew_max);
+        let mut newer_bytes = remaining_bytes;
         let age_ms = |batch: &RecordBatch| {
             // Compaction may have removed the newest record of the batch.
             let kept = records_of(batch).filter(|record| !log.may_be_compacted(record.offset, at));

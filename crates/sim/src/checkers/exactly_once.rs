@@ -29,7 +29,8 @@ fn unknown_records(output: &[Written]) -> BTreeMap<usize, Excuse> {
 }
 
 fn check_attempts(history: &History, output: &[Written], verdict: &mut Verdict) {
-    let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
+    let attempts = &history.transactions.attempts;
+    let records = &history.transactions.records;
     let unknown = unknown_records(output);
     let mut committed = BTreeMap::<usize, &Written>::new();
     for written in output {
@@ -113,7 +114,8 @@ fn was_fenced(history: &History, attempt: &TransactionAttempt) -> bool {
 fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     let inputs = written(history, &[TOPIC, LEDGER]);
     let inputs: BTreeMap<_, _> = inputs.iter().map(|input| (input.id, input)).collect();
-    let (attempts, records) = (&history.transactions.attempts, &history.transactions.records);
+    let attempts = &history.transactions.attempts;
+    let records = &history.transactions.records;
     for (record, id) in records.iter().filter_map(|record| Some((record, record.input?))) {
         let input = inputs.get(&id);
         let violation =
@@ -269,8 +271,8 @@ fn check_end(history: &History, verdict: &mut Verdict) {
     let lasts: BTreeMap<_, _> =
         with_result.map(|input| ((input.topic, input.id.partition), input.id.offset)).collect();
     for input in inputs() {
-        let (last, touched) =
-            (lasts.get(&(input.topic, input.id.partition)), touched.get(&input.id).copied());
+        let last = lasts.get(&(input.topic, input.id.partition));
+        let touched = touched.get(&input.id).copied();
         if processed.contains(&input.id) {
             verdict.judge(Check::ExactlyOnce, touched, None);
             verdict.judge(Check::TransactionsEnd, None, None);

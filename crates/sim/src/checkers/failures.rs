@@ -29,7 +29,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let all_conditions = Conditions::of_all(history);
     for (id, sent) in &history.sent {
         let conditions = all_conditions.get(&id.producer);
-        let (mut excuse, mut kind) = (None, None);
+        let mut excuse = None;
+        let mut kind = None;
         if let Some((at, Outcome::Failed(failure))) = &sent.outcome {
             let failed = FailedRecord { history, id: *id, sent, failure, at: *at };
             if let Some(queued) = sent.queued {
@@ -250,7 +251,8 @@ impl FailedRecord<'_> {
 
 /// Whether the record itself or the program is the reason of the failure.
 fn is_self_inflicted(conditions: &Conditions<'_>, sent: &Sent, failure: &Failure) -> bool {
-    let (promises, content) = (&conditions.machine.promises, &sent.content);
+    let promises = &conditions.machine.promises;
+    let content = &sent.content;
     // The valid records of a refused batch fail too if they cannot be sent again.
     let keeps_order = promises.is_idempotent || promises.max_in_flight == 1;
     let is_batch_mate =

@@ -36,7 +36,8 @@ fn check_generations(history: &History, verdict: &mut Verdict) {
             verdict.judge(Check::Owners, None, None);
         }
         for &(other, other_from, other_until) in &*others {
-            let (from, until) = (from.min(other_from), until.max(other_until));
+            let from = from.min(other_from);
+            let until = until.max(other_until);
             let recreation =
                 history.has_deleted_group(from, until).then_some(Excuse::GroupRecreated);
             let violation = format!(

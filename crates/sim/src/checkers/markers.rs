@@ -60,7 +60,8 @@ struct LogReader<'a> {
 impl LogReader<'_> {
     fn read(&self) -> Vec<Written> {
         let Self { history, topic, topic_id, partition, log } = *self;
-        let (mut all, mut epochs) = (Vec::<Written>::new(), BTreeMap::new());
+        let mut all = Vec::<Written>::new();
+        let mut epochs = BTreeMap::new();
         // By producer id: the indices of the records that wait for a marker.
         let mut open = BTreeMap::<i64, Vec<usize>>::new();
         // By producer id: the offset of its last abort marker.

@@ -117,14 +117,17 @@ impl<'a> Track<'a> {
             }
             Step::GotReader => return self.assign(Cursor::NewReader, self.ownership.since),
             Step::Released(_) => {
-                (self.cursor, self.is_paused) = (Cursor::Unassigned, false);
+                self.cursor = Cursor::Unassigned;
+                self.is_paused = false;
                 // The end of a reader goes back to the last confirmed commit, and the program may
                 // commit a record that it has kept.
                 self.ownership.has_jumped = true;
             }
             Step::Sought(start) => {
-                (self.cursor, self.cursor_since) = (Cursor::Start(start), id);
-                (self.shows_assignments, self.ownership.has_jumped) = (false, true);
+                self.cursor = Cursor::Start(start);
+                self.cursor_since = id;
+                self.shows_assignments = false;
+                self.ownership.has_jumped = true;
                 self.seeks.push(start);
             }
             Step::AsksForCommitted => {
@@ -316,7 +319,8 @@ impl<'a> Track<'a> {
 
     /// Judges an error of a poll or of a commit by the rules of [`errors`].
     fn judge_error(&self, event: &ConsumerEvent, failure: &Failure, verdict: &mut Verdict) {
-        let (history, is_of_commit) = (self.history, matches!(event.step, Step::CommitFailed(_)));
+        let history = self.history;
+        let is_of_commit = matches!(event.step, Step::CommitFailed(_));
         // A consumer retries by itself, so no fault of a small world should reach its polls. And a
         // member that is still refused long after the faults counts as settled, so its error must
         // have a cause.

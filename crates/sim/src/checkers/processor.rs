@@ -168,7 +168,8 @@ impl ReaderSession {
     /// Returns the unfinished records that the processor must have admitted, and whether each is
     /// the first of its lane.
     fn admitted(&self, rules: &ProcessorRules) -> impl Iterator<Item = (&Work, bool)> {
-        let (mut bytes, mut lanes) = (0, BTreeSet::new());
+        let mut bytes = 0;
+        let mut lanes = BTreeSet::new();
         self.window
             .iter()
             .take(rules.waiting_records)
@@ -316,7 +317,9 @@ impl<'a> Model<'a> {
         step: WorkStep,
         verdict: &mut Verdict,
     ) -> Judgement {
-        let (rules, at, partition) = (self.rules, event.at, event.partition);
+        let rules = self.rules;
+        let at = event.at;
+        let partition = event.partition;
         let session = self.sessions.entry(partition).or_default();
         match step {
             WorkStep::Polled => {
@@ -394,8 +397,8 @@ impl<'a> Model<'a> {
                     self.sessions.values_mut().filter(|session| session.draining_since.is_none())
                 {
                     // After the error of a poll, the records before it are finished too.
-                    (session.draining_since, session.is_limited) =
-                        (Some(at), step == WorkStep::Shutdown);
+                    session.draining_since = Some(at);
+                    session.is_limited = step == WorkStep::Shutdown;
                 }
             }
             WorkStep::Blocked => self.is_blocked = true,
@@ -538,7 +541,9 @@ impl<'a> Model<'a> {
     }
 
     fn end(&mut self, event: &ConsumerEvent, returned: EventId, end: CallEnd) -> Judgement {
-        let (rules, at, is_aborted) = (self.rules, event.at, self.is_aborted);
+        let rules = self.rules;
+        let at = event.at;
+        let is_aborted = self.is_aborted;
         self.counts.in_work -= 1;
         match end {
             CallEnd::Unavailable => self.certain_outages_in_a_row += 1,
@@ -625,7 +630,9 @@ impl<'a> Model<'a> {
         returned: EventId,
         content: Option<u64>,
     ) -> Judgement {
-        let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
+        let history = self.history;
+        let letters = self.letters;
+        let (topic, number) = event.partition;
         let (session, index) = self.find(event.partition, returned)?;
         let Work { offset, calls, outages, queued_at, progress, .. } = session.window[index];
         let has_no_attempts = matches!(progress, Progress::Exhausted { .. } | Progress::NotWritten);
@@ -653,7 +660,9 @@ impl<'a> Model<'a> {
     }
 
     fn release(&mut self, id: EventId, event: &ConsumerEvent, verdict: &mut Verdict) -> Judgement {
-        let (history, rules, at) = (self.history, self.rules, event.at);
+        let history = self.history;
+        let rules = self.rules;
+        let at = event.at;
         let session = self.sessions.entry(event.partition).or_default();
         session.is_released = true;
         ensure(

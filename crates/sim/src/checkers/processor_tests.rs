@@ -75,10 +75,10 @@ fn each_broken_promise_is_found() {
     let work = |step| (0, Step::Work(step));
     let call = |record, end| vec![work(Started(record)), work(Ended(record, end))];
     let commit = |offset| vec![(0, Step::Commit(offset, CommitResponse::Accepted(0)))];
-    let (done, refused) =
-        (|record| call(record, CallEnd::Succeeded), call(first, CallEnd::Refused));
-    let (revoked, released) =
-        (vec![work(Revoked)], |millis| vec![(millis, Step::Released(Release::Lost))]);
+    let done = |record| call(record, CallEnd::Succeeded);
+    let refused = call(first, CallEnd::Refused);
+    let revoked = vec![work(Revoked)];
+    let released = |millis| vec![(millis, Step::Released(Release::Lost))];
     let measured = |metrics| vec![(5, Step::Work(WorkStep::Measured(metrics)))];
     let waiting = WorkMetrics { waiting: 3, ..WorkMetrics::default() };
     let cases = [

@@ -20,14 +20,21 @@ const TOPIC_ID: Uuid = Uuid([2; 16]);
 fn history(log: &[u64]) -> History {
     let mut history = History { healed_at: secs(10), ..History::default() };
     let machine = history.producers.entry(0).or_default();
-    (machine.clients, machine.has_recovered, machine.world.has_faults) = (1, true, true);
+    machine.clients = 1;
+    machine.has_recovered = true;
+    machine.world.has_faults = true;
     let promises = &mut machine.promises;
-    (promises.acks, promises.is_idempotent, promises.retries) = (-1, true, 1_000);
-    (promises.time_to_deliver, promises.recovery_time) = (secs(60), Some(secs(5)));
-    (promises.max_request_size, promises.delivery_timeout) = (1_000, secs(7));
+    promises.acks = -1;
+    promises.is_idempotent = true;
+    promises.retries = 1_000;
+    promises.time_to_deliver = secs(60);
+    promises.recovery_time = Some(secs(5));
+    promises.max_request_size = 1_000;
+    promises.delivery_timeout = secs(7);
     promises.max_grown_request_size = 1_000;
     for number in 0..3 {
-        let (id, at) = (RecordId { producer: 0, number }, secs(number));
+        let id = RecordId { producer: 0, number };
+        let at = secs(number);
         let outcome = Outcome::Acknowledged { partition: Some(0), offset: None };
         let queued = Some(Queued { at, client: 0, order: number });
         let attempts = vec![ProduceAttempt {
@@ -81,7 +88,8 @@ fn refuse_last(history: &mut History, code: ErrorCode) {
     let sent = last(history);
     sent.attempts[0].response = Some((secs(3), code));
     if let Some((_, Outcome::Failed(failure))) = &mut sent.outcome {
-        (failure.kind, failure.code) = (ErrorKind::Refused, Some(code));
+        failure.kind = ErrorKind::Refused;
+        failure.code = Some(code);
     }
 }
 
@@ -114,7 +122,8 @@ fn forget_at_offset(history: &mut History, offset: i64) {
 
 fn use_acks_1(history: &mut History) {
     let promises = &mut machine(history).promises;
-    (promises.acks, promises.is_idempotent) = (1, false);
+    promises.acks = 1;
+    promises.is_idempotent = false;
 }
 
 fn use_acks_1_without_faults(history: &mut History) {

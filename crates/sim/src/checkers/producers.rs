@@ -118,7 +118,8 @@ impl<'a> Conditions<'a> {
     }
 
     fn of(id: u32, machine: &'a ProducerHistory, topic: TopicLimits, history: &History) -> Self {
-        let (promises, world) = (&machine.promises, &machine.world);
+        let promises = &machine.promises;
+        let world = &machine.world;
         let queued = || history.sent_by(id).filter(|sent| sent.queued.is_some());
         let was_interrupted = queued().any(|sent| {
             let ended_at = sent.outcome.as_ref().map_or(Duration::MAX, |(at, _)| *at);

@@ -79,10 +79,8 @@ fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excus
     let mut all = written(history, &[TOPIC, LEDGER]);
     let firsts = first_unknown(&all);
     all.retain(|written| {
-        let (record, partition) = (
-            history.share.records.get(&written.id),
-            Some((written.topic_id, written.id.partition)),
-        );
+        let record = history.share.records.get(&written.id);
+        let partition = Some((written.topic_id, written.id.partition));
         let is_added =
             history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
         if rules.starts_at_beginning || is_added || record.is_some() {

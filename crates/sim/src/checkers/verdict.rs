@@ -88,9 +88,10 @@ impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{:<16}{:>10}{:>9}{:>10}  excuses", "check", "judged", "excused", "% judged")?;
         for (check, counts) in &self.0 {
-            let (all, judged) =
-                (counts.values().sum::<u64>(), counts.get(&None).copied().unwrap_or(0));
-            let (name, percent) = (format!("{check:?}"), judged as f64 * 100.0 / all as f64);
+            let all = counts.values().sum::<u64>();
+            let judged = counts.get(&None).copied().unwrap_or(0);
+            let name = format!("{check:?}");
+            let percent = judged as f64 * 100.0 / all as f64;
             let excuses = counts
                 .iter()
                 .filter_map(|(excuse, count)| Some(format!("  {:?} {count}", (*excuse)?)));

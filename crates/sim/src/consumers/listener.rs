@@ -46,7 +46,8 @@ impl RebalanceListener for Listener {
         control: &GroupControl,
         partitions: &[TopicPartition],
     ) -> Result<()> {
-        let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
+        let partitions = self.begin(partitions);
+        let program = Arc::clone(&self.program);
         for partition in &partitions {
             program.begin(*partition, Step::Assigned(StartAt::Committed));
             if program.follows(UsagePattern::Seeks, 6) {
@@ -72,7 +73,8 @@ impl RebalanceListener for Listener {
         control: &GroupControl,
         partitions: &[TopicPartition],
     ) -> Result<()> {
-        let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
+        let partitions = self.begin(partitions);
+        let program = Arc::clone(&self.program);
         let mut batch = self.batch.lock().await;
         let is_written = batch.write_or_drop(&program, control).await;
         if is_written && program.plan.commits != CommitStyle::Automatic {

@@ -57,8 +57,8 @@ impl Drop for Running {
 /// Runs one program after the other.
 pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
     let mut rng = sim.plan.choices.rng(&format!("{}-machine", plan.name));
-    let (until, is_member) =
-        (sim.now() + sim.plan.faults_for, sim.plan.consumers.coordinator.is_some());
+    let until = sim.now() + sim.plan.faults_for;
+    let is_member = sim.plan.consumers.coordinator.is_some();
     let mut closes_last = is_member
         && sim.plan.consumers.has(UsagePattern::ClosesLast)
         && machine == sim.plan.consumer_ids().start;
@@ -110,9 +110,10 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
 
 impl Running {
     fn start(program: &Arc<Program>, is_member: bool, rng: SimRng, until: Duration) -> Self {
-        let ((orders, inbox), (cancel, cancelled)) =
-            (mpsc::unbounded_channel(), oneshot::channel());
-        let (sim, own) = (&program.sim, Arc::clone(program));
+        let (orders, inbox) = mpsc::unbounded_channel();
+        let (cancel, cancelled) = oneshot::channel();
+        let sim = &program.sim;
+        let own = Arc::clone(program);
         let process = if is_member {
             Process::start(sim, program.machine, member::run(own, inbox, cancelled))
         } else {
@@ -155,7 +156,8 @@ impl Running {
                 return;
             }
             let longest = secs(self.rng.pick(&[1, 12]));
-            let (usage_pattern, lasts) = (self.rng.pick(&usage), self.rng.time(ms(1), longest));
+            let usage_pattern = self.rng.pick(&usage);
+            let lasts = self.rng.time(ms(1), longest);
             self.apply(usage_pattern, lasts).await;
         }
     }
@@ -227,7 +229,8 @@ impl Running {
     /// Stops the program when its group has settled. Returns false if it has ended before.
     async fn close_when_stable(&mut self) -> bool {
         let sim = Arc::clone(&self.program.sim);
-        let (mut stable_checks, mut stable_since) = (0, 0);
+        let mut stable_checks = 0;
+        let mut stable_since = 0;
         // The member needs some heartbeats to notice that its coordinator has moved.
         while stable_checks < 8 || !self.has_reached_coordinator(stable_since) {
             if !self.runs_for(ms(500)).await {

@@ -26,7 +26,8 @@ pub(super) async fn watch(program: Arc<Program>) {
     else {
         return;
     };
-    let (mut partitions, mut largest_batch) = (0, 0);
+    let mut partitions = 0;
+    let mut largest_batch = 0;
     loop {
         sleep(ms(500)).await;
         let (owned, largest_received) =
@@ -84,7 +85,8 @@ impl Drop for CollectedPoll<'_> {
 /// Returns the size of the largest batch in the program's partitions. On a slow link, a batch
 /// occupies a buffer long before it has arrived completely.
 fn largest_stored_batch(program: &Program) -> usize {
-    let (owned, mut largest) = (program.owned(), 0);
+    let owned = program.owned();
+    let mut largest = 0;
     for ((_, partition), log) in &program.sim.history().archive.logs {
         if owned.iter().any(|(topic, number)| *topic == log.topic && number == partition) {
             largest = log.batches.iter().map(|batch| batch.bytes().len()).fold(largest, usize::max);

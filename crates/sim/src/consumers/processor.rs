@@ -357,7 +357,8 @@ impl Service {
     /// Whether max.poll.interval.ms is so short that the member can lose its partitions without any
     /// fault.
     fn has_short_rebalance_timeout(&self) -> bool {
-        let (plan, own) = (&self.program.sim.plan, self.max_poll_interval());
+        let plan = &self.program.sim.plan;
+        let own = self.max_poll_interval();
         // Half of max.poll.interval.ms remains after a drain. Two commits and three heartbeats can
         // follow, with round trips of up to 300 ms.
         let may_revoke_late = plan.has_distant_links() && own / 2 < ms(5 * 300);

@@ -74,8 +74,8 @@ impl Program {
         rng: SimRng,
     ) -> Arc<Self> {
         let consumers = &mut sim.history().consumers.consumers;
-        let (id, mut settings) =
-            (ConsumerId(consumers.len()), extreme.unwrap_or(&plan.settings).clone());
+        let id = ConsumerId(consumers.len());
+        let mut settings = extreme.unwrap_or(&plan.settings).clone();
         settings.set("client.id", id.client_id());
         consumers.push(ConsumerState {
             machine,
@@ -90,8 +90,11 @@ impl Program {
             "c{machine} starts {id:?}{}",
             if extreme.is_some() { " with extreme settings" } else { "" }
         );
-        let (sim, plan, rng) = (Arc::clone(sim), plan.clone(), Mutex::new(rng));
-        let (pending_faults, listener) = (Mutex::default(), Mutex::default());
+        let sim = Arc::clone(sim);
+        let plan = plan.clone();
+        let rng = Mutex::new(rng);
+        let pending_faults = Mutex::default();
+        let listener = Mutex::default();
         Arc::new(Self {
             sim,
             plan,
@@ -169,8 +172,10 @@ impl Program {
     /// Records a record that a poll has returned.
     pub(super) fn receive(&self, record: ConsumerRecord) -> Polled {
         let _uncharged = AccountGuard::to_nobody();
-        let (partition, offset) = (partition_of(&record.topic, record.partition), record.offset);
-        let (timestamp, digest) = (record.timestamp, InputId::of(&record).digest);
+        let partition = partition_of(&record.topic, record.partition);
+        let offset = record.offset;
+        let timestamp = record.timestamp;
+        let digest = InputId::of(&record).digest;
         let was_served = self.with_state(|state| {
             state.owned.entry(partition).and_modify(|owned| owned.position = None);
             state.served.contains(&(partition, offset, timestamp, digest))
@@ -218,7 +223,8 @@ impl Program {
         let is_member = state.is_member();
         if let Some(owned) = state.owned.get_mut(&partition).filter(|owned| owned.since < *returned)
         {
-            (owned.handled, owned.is_uncommitted) = (Some(record.offset + 1), is_member);
+            owned.handled = Some(record.offset + 1);
+            owned.is_uncommitted = is_member;
         }
     }
 
@@ -261,7 +267,8 @@ impl Program {
         limit: Duration,
         call: impl Future<Output = T>,
     ) -> T {
-        let (mut call, mut wait) = (pin!(call), limit + DEADLINE_SLACK);
+        let mut call = pin!(call);
+        let mut wait = limit + DEADLINE_SLACK;
         loop {
             let freezes = self.pending_faults.lock().freezes;
             if let Ok(result) = timeout(wait, call.as_mut()).await {

@@ -22,8 +22,9 @@ pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Dura
     let mut stopping = JoinSet::new();
     for host in &sim.hosts {
         host.keep_down(true);
-        let (sim, host, delay) =
-            (Arc::clone(sim), Arc::clone(host), rng.time(Duration::ZERO, spread));
+        let sim = Arc::clone(sim);
+        let host = Arc::clone(host);
+        let delay = rng.time(Duration::ZERO, spread);
         stopping.spawn(async move {
             sleep(delay).await;
             stop(&sim, &host, how).await;

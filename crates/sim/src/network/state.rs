@@ -139,7 +139,8 @@ impl State {
     }
 
     pub(super) fn connect(&mut self, from: MachineId, to: MachineId) -> u64 {
-        let (id, now) = (self.next_connection, Instant::now());
+        let id = self.next_connection;
+        let now = Instant::now();
         self.next_connection += 1;
         let connection = Connection {
             ends: [from, to],
@@ -158,12 +159,14 @@ impl State {
         };
         let now = Instant::now();
         let other = 1 - side;
-        let (from, to) = (connection.ends[side], connection.ends[other]);
+        let from = connection.ends[side];
+        let to = connection.ends[other];
         let is_reset = connection.written[other].reset_at.is_some_and(|at| at <= now);
         if is_reset || connection.closed[side] {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        let (is_unknown, is_gone) = (connection.forgotten[other], connection.closed[other]);
+        let is_unknown = connection.forgotten[other];
+        let is_gone = connection.closed[other];
         let is_open = self.is_open(from, to);
         let latency = self.latency(from, to);
         let response = self.latency(to, from);
@@ -194,7 +197,8 @@ impl State {
         let Some(connection) = self.connections.get(&id) else {
             return Err(io::ErrorKind::ConnectionReset.into());
         };
-        let (from, to) = (connection.ends[1 - side], connection.ends[side]);
+        let from = connection.ends[1 - side];
+        let to = connection.ends[side];
         let is_open = self.is_open(from, to);
         let fragments = self.rng.one_in(20);
         let Some(connection) = self.connections.get_mut(&id) else { return Ok(ReadOutcome::End) };
@@ -248,7 +252,8 @@ impl State {
         if connection.closed[side] {
             return;
         }
-        let (from, to) = (connection.ends[side], connection.ends[1 - side]);
+        let from = connection.ends[side];
+        let to = connection.ends[1 - side];
         let latency = self.latency(from, to);
         let Some(connection) = self.connections.get_mut(&id) else { return };
         connection.closed[side] = true;

@@ -278,7 +278,8 @@ impl ClusterPlan {
         &self,
         settings: &DrawnSettings,
     ) -> (DrawnSettings, DrawnSettings) {
-        let (mut defaults, mut own) = (DrawnSettings::default(), DrawnSettings::default());
+        let mut defaults = DrawnSettings::default();
+        let mut own = DrawnSettings::default();
         for (name, broker_name) in setting_names().1 {
             let Some(value) = settings.get(name) else { continue };
             let is_only_for_topic = match name {

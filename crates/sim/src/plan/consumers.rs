@@ -286,8 +286,8 @@ impl ConsumersPlan {
                 SUBSCRIPTIONS[choices.pick(&choice("topics"), &[0, 0, 1, 2])]
             }),
         };
-        let (settings, is_busy) =
-            (&mut machine.settings, self.side_topic.is_some_and(|topic| topic.is_busy));
+        let settings = &mut machine.settings;
+        let is_busy = self.side_topic.is_some_and(|topic| topic.is_busy);
         if let Some(coordinator) = &self.coordinator {
             *settings = coordinator.member_settings(choices, &name);
             settings.set("group.id", GROUP_ID);
@@ -322,7 +322,8 @@ impl ConsumersPlan {
                 && machine.processor.is_none()
                 && choices.has("own-batches", 25)
             {
-                (machine.writes_batches, machine.has_worker) = (true, false);
+                machine.writes_batches = true;
+                machine.has_worker = false;
                 // Unless the program stores its offsets, auto-commit would cover the records in the
                 // open batch.
                 if machine.commits != Automatic || !stores {

@@ -105,7 +105,8 @@ pub struct SharePlan {
 
 impl SharePlan {
     pub(crate) fn draw(choices: &SeedChoices) -> Self {
-        let (mut broker, mut group) = (DrawnSettings::default(), DrawnSettings::default());
+        let mut broker = DrawnSettings::default();
+        let mut group = DrawnSettings::default();
         for (name, value) in QUICK_DEFAULTS {
             broker.set(name, value);
         }

@@ -47,7 +47,8 @@ pub(super) struct Addresses {
 
 impl Addresses {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Self {
-        let (plan, mut changes) = (&sim.plan, Vec::new());
+        let plan = &sim.plan;
+        let mut changes = Vec::new();
         for (kind, name) in ["wire/moved", "wire/silent", "wire/swapped", "wire/unknown-name"]
             .into_iter()
             .enumerate()
@@ -57,11 +58,10 @@ impl Addresses {
             }
             let mut rng = plan.choices.rng(&format!("{name}/schedule"));
             for _ in 0..rng.range(1, 4) {
-                let (at, lasts) = (
-                    rng.time(Duration::ZERO, plan.faults_for),
-                    rng.time(Duration::ZERO, plan.faults_for / 2),
-                );
-                let (broker, other) = (rng.pick(&plan.brokers), rng.pick(&plan.brokers));
+                let at = rng.time(Duration::ZERO, plan.faults_for);
+                let lasts = rng.time(Duration::ZERO, plan.faults_for / 2);
+                let broker = rng.pick(&plan.brokers);
+                let other = rng.pick(&plan.brokers);
                 let old = rng.pick(&[Route::Silent, Route::Refused, Route::To(other)]);
                 let kinds = [
                     Change::Moved(old),

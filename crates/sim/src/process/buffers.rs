@@ -108,7 +108,8 @@ impl Buffers {
     }
 
     pub(super) fn end(&mut self, end: Result<(), io::ErrorKind>, at: Duration) {
-        (self.end, self.ended_at) = (Some(end), Some(at));
+        self.end = Some(end);
+        self.ended_at = Some(at);
         wake(&mut self.process);
     }
 }

@@ -45,7 +45,8 @@ pub(super) struct Link {
 impl Link {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Self {
         let choices = &sim.plan.choices;
-        let (is_narrow, is_distant) = (sim.plan.has_narrow_links(), sim.plan.has_distant_links());
+        let is_narrow = sim.plan.has_narrow_links();
+        let is_distant = sim.plan.has_distant_links();
         let changes =
             if (is_narrow || is_distant) && choices.has("link/changes", 50) { 4 } else { 0 };
         let mut rng = choices.rng(&format!("link/{client}"));
@@ -93,8 +94,8 @@ impl Link {
     pub(super) async fn transmit(&self, direction: Direction, bytes: usize) {
         self.update_distance();
         let Some(rate) = self.shape().rate else { return };
-        let (now, takes) =
-            (Instant::now(), Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate));
+        let now = Instant::now();
+        let takes = Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate);
         let until = {
             let busy_until = &mut self.busy_until.lock()[direction as usize];
             *busy_until = now.max(*busy_until) + takes;

@@ -96,7 +96,8 @@ impl Process {
             alive: Semaphore::new(0),
             state: Mutex::new(state),
         });
-        let (main, process) = (kernel.spawn(program), Self(Arc::clone(&kernel)));
+        let main = kernel.spawn(program);
+        let process = Self(Arc::clone(&kernel));
         tokio::spawn(async move {
             // Ignore a panic here, because the run reports it.
             let _panicked = main.await;
@@ -211,7 +212,8 @@ impl Kernel {
     }
 
     fn may_run(&self, context: &Context<'_>) -> bool {
-        let (mut state, now) = (self.state.lock(), self.sim.now());
+        let mut state = self.state.lock();
+        let now = self.sim.now();
         if state.has_crashed || self.sim.phase() == Phase::Over {
             return false;
         }
@@ -232,7 +234,8 @@ impl Kernel {
 
 impl World for Kernel {
     fn resolve(&self, host: &str, port: u16) -> BoxFuture<io::Result<Vec<SocketAddr>>> {
-        let (address, delay) = (self.sockets.resolve(host, port), self.blocking_delay());
+        let address = self.sockets.resolve(host, port);
+        let delay = self.blocking_delay();
         Box::pin(async move {
             sleep(delay).await;
             Ok(vec![address.ok_or(io::ErrorKind::NotFound)?])

@@ -138,8 +138,10 @@ impl Sockets {
         proxy: &ProxyConnection,
         broker: i32,
     ) -> io::Result<()> {
-        let (network, broker) = (&self.sim.network, MachineId::Broker(broker));
-        let (mut arrived, mut unacknowledged) = (BytesMut::new(), 0);
+        let network = &self.sim.network;
+        let broker = MachineId::Broker(broker);
+        let mut arrived = BytesMut::new();
+        let mut unacknowledged = 0;
         while let Some(bytes) =
             poll_fn(|context| buffers.lock().poll_unsent(context, self.link.segment())).await
         {
@@ -235,7 +237,8 @@ impl AsyncRead for ClientSocket {
         context: &mut Context<'_>,
         target: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (this, _uncharged) = (self.get_mut(), AccountGuard::to_nobody());
+        let this = self.get_mut();
+        let _uncharged = AccountGuard::to_nobody();
         let start = target.filled().len();
         ready!(this.buffers.lock().poll_read(context, target))?;
         this.read.extend_from_slice(&target.filled()[start..]);
@@ -252,7 +255,8 @@ impl AsyncWrite for ClientSocket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let (this, _uncharged) = (self.get_mut(), AccountGuard::to_nobody());
+        let this = self.get_mut();
+        let _uncharged = AccountGuard::to_nobody();
         let bytes = &bytes[..ready!(this.buffers.lock().poll_write(context, bytes))?];
         this.written.extend_from_slice(bytes);
         while let Some(frame) = split_frame(&mut this.written) {

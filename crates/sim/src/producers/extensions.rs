@@ -26,7 +26,8 @@ pub(super) struct RoundRobin {
 impl Partitioner for RoundRobin {
     fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32> {
         let id = RecordId::of(record.key, record.value)?;
-        let (turn, count) = (self.calls.fetch_add(1, Ordering::Relaxed), topic.partitions.len());
+        let turn = self.calls.fetch_add(1, Ordering::Relaxed);
+        let count = topic.partitions.len();
         let is_wrong = self.recorder.plan.placement == Placement::WrongPartitioner
             && self.recorder.sim.phase() == Phase::Running;
         let partition = match id.number % 7 {

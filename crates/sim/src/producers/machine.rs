@@ -39,7 +39,8 @@ pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
             sleep(rng.time(ms(0), secs(1))).await;
             process = start();
         } else {
-            let (from, longest) = (sim.now(), rng.pick(&[ms(100), secs(3), secs(12)]));
+            let from = sim.now();
+            let longest = rng.pick(&[ms(100), secs(3), secs(12)]);
             process.freeze();
             sleep(rng.time(ms(1), longest)).await;
             process.resume();

@@ -43,7 +43,8 @@ pub(super) fn close_timeout(plan: &ProducerPlan) -> Duration {
 
 pub(super) async fn run(recorder: ProducerRecorder) {
     let ProducerRecorder { sim, plan, .. } = &recorder;
-    let (mut background, mut writers) = (Vec::new(), Vec::new());
+    let mut background = Vec::new();
+    let mut writers = Vec::new();
     let mut proof_deadline = None;
     let first_client = recorder.update_machine(|machine| machine.clients);
     loop {
@@ -116,7 +117,8 @@ fn has_unanswered_records(
 async fn wait_for_ending(session: &Session, rng: &mut SimRng) -> Ending {
     let ProducerRecorder { sim, plan, .. } = &session.recorder;
     let orderly = Ending::Close(close_timeout(plan));
-    let (lifetime, short) = (rng.time(ms(0), secs(8)), rng.time(ms(0), ms(100)));
+    let lifetime = rng.time(ms(0), secs(8));
+    let short = rng.time(ms(0), ms(100));
     // A dropped producer goes on for delivery.timeout.ms.
     let plain =
         if close_timeout(plan) == plan.config.delivery_timeout { Ending::Drop } else { orderly };
@@ -152,7 +154,8 @@ async fn wait_for_backlog(Session { recorder, client, .. }: &Session) {
     let ProducerRecorder { sim, id, plan } = recorder;
     let started_at = sim.now();
     loop {
-        let (mut moved_at, mut largest) = (started_at, None);
+        let mut moved_at = started_at;
+        let mut largest = None;
         for sent in sim
             .history()
             .sent_by(*id)

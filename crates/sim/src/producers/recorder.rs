@@ -105,7 +105,8 @@ impl ProducerRecorder {
 
     /// Notes the end of a call that began at `from`, if it is late.
     pub(super) fn note_end(&self, call: &'static str, from: Duration, timeout: Duration) {
-        let (deadline, ended_at) = (from.saturating_add(timeout), self.sim.now());
+        let deadline = from.saturating_add(timeout);
+        let ended_at = self.sim.now();
         if ended_at > deadline {
             self.update_machine(|machine| {
                 machine.overruns.push(Overrun { call, deadline, ended_at })

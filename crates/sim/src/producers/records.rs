@@ -37,7 +37,8 @@ impl Draft {
     /// Notes that the program passes the record to the producer now, and returns it.
     pub(super) fn begin(&self, recorder: &ProducerRecorder) -> Record<'_> {
         let Self { headers, partition, timestamp, .. } = *self;
-        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        let key = self.key.as_deref();
+        let value = self.value.as_deref();
         let raw_headers = headers.iter().map(|header| (header.key.as_bytes(), header.value));
         let sent = Sent {
             at: recorder.sim.now(),
@@ -98,10 +99,8 @@ impl RecordSource {
             draft.headers = &HEADERS[..self.rng.index(HEADERS.len() + 1)];
         }
         if kinds.has_own_timestamps && self.rng.one_in(8) {
-            let (now, distance) = (
-                client_clock_ms(self.recorder.sim.now()),
-                spread(&mut self.rng, 1_000, 30 * DAY_MS),
-            );
+            let now = client_clock_ms(self.recorder.sim.now());
+            let distance = spread(&mut self.rng, 1_000, 30 * DAY_MS);
             draft.timestamp =
                 Some(self.rng.pick(&[now - distance, now - distance, now + distance, 0]));
         }

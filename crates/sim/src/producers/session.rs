@@ -152,8 +152,8 @@ impl Session {
 
     /// Handles the result of `close`, when all tasks have ended.
     pub(super) fn note_closed(&self, result: &Result<()>) {
-        let (seen, queued) =
-            (self.intercepted.load(Ordering::Relaxed), self.queued.load(Ordering::Relaxed));
+        let seen = self.intercepted.load(Ordering::Relaxed);
+        let queued = self.queued.load(Ordering::Relaxed);
         if self.recorder.plan.has_interceptor && seen != queued {
             self.recorder
                 .report("interceptor", format_args!("it saw {seen} results of {queued} records"));

@@ -63,7 +63,8 @@ impl Writer {
     /// Sends until the session ends.
     pub(super) async fn run(mut self) {
         let session = Arc::clone(&self.session);
-        let (sim, plan) = (&session.recorder.sim, &session.recorder.plan);
+        let sim = &session.recorder.sim;
+        let plan = &session.recorder.plan;
         let mut was_idle = false;
         while !session.is_over() {
             let is_wild = sim.phase() == Phase::Running;
@@ -164,7 +165,8 @@ impl Writer {
 
     async fn send(&self, draft: &Draft, is_try: bool) -> Result<Delivery> {
         let recorder = &self.session.recorder;
-        let (record, from) = (draft.begin(recorder), recorder.sim.now());
+        let record = draft.begin(recorder);
+        let from = recorder.sim.now();
         let result =
             if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
         recorder.note_end("`send`", from, recorder.plan.config.max_block);
@@ -208,9 +210,11 @@ impl Writer {
     }
 
     async fn send_all(&self, drafts: &[Draft]) {
-        let (session, recorder) = (&self.session, &self.session.recorder);
+        let session = &self.session;
+        let recorder = &self.session.recorder;
         // `send_all` takes the next record when it has queued the one before.
-        let (mut begun, mut from) = (Vec::new(), recorder.sim.now());
+        let mut begun = Vec::new();
+        let mut from = recorder.sim.now();
         let mut drafts = drafts.iter();
         let records = std::iter::from_fn(|| {
             let draft = drafts.next()?;

@@ -56,7 +56,8 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     }
     let mut reader = ScriptedReader::start(sim, OUTPUT, PARTITIONS, kind, settings).await?;
     let mut writer = ScriptedWriter::start(sim, INPUT, PARTITIONS);
-    let (mut written, accepted) = (Vec::new(), Accepted::default());
+    let mut written = Vec::new();
+    let accepted = Accepted::default();
     for label in ["first", "second"] {
         if !written.is_empty() {
             let host = rng.pick(&Vec::from_iter(sim.hosts.iter().filter(|host| host.is_in_use())));
@@ -141,7 +142,8 @@ async fn run_share_group(
     written: &[LogEntry],
     accepted: &Accepted,
 ) -> ScriptResult {
-    let (own_sim, own_accepted) = (Arc::clone(sim), Arc::clone(accepted));
+    let own_sim = Arc::clone(sim);
+    let own_accepted = Arc::clone(accepted);
     let worker = StoppableProcess::start(sim, WORKER_MACHINE, |is_stopping| async move {
         if let Err(error) = accept_records(&own_sim, &own_accepted, &is_stopping).await {
             own_sim.history().broken.push(format!("the new worker has failed: {error}"));

@@ -108,7 +108,8 @@ pub(super) struct ScriptedWriter {
 impl ScriptedWriter {
     pub(super) fn start(sim: &Arc<Sim>, topic: &'static str, partitions: i32) -> Self {
         let (orders, mut inbox) = mpsc::unbounded_channel::<WriteOrder>();
-        let (bootstrap, mut rng) = (sim.plan.bootstrap(), sim.plan.choices.rng("script/writer"));
+        let bootstrap = sim.plan.bootstrap();
+        let mut rng = sim.plan.choices.rng("script/writer");
         let program = async move {
             let builder = Producer::builder(bootstrap).set("allow.auto.create.topics", "false");
             let Ok(producer) = builder.build() else { return };

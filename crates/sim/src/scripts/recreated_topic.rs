@@ -19,9 +19,11 @@ use crate::sim::Sim;
 const TOPIC: &str = "payments";
 
 pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
-    let (partitions, topic_settings) = (sim.plan.partitions, ClusterPlan::plain_topic_settings());
+    let partitions = sim.plan.partitions;
+    let topic_settings = ClusterPlan::plain_topic_settings();
     create_topic(sim, TOPIC, partitions, &topic_settings).await?;
-    let (choices, mut rng) = (&sim.plan.choices, sim.plan.choices.rng("script"));
+    let choices = &sim.plan.choices;
+    let mut rng = sim.plan.choices.rng("script");
     let (kind, absence, mut settings) = ScriptedReader::draw(choices);
     if choices.has("script/frequent-refreshes", 60) {
         // A consumer that works does not ask for metadata, so only a routine refresh gets one of

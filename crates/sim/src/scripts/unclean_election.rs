@@ -30,7 +30,8 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
         return Err(format!("script stuck: it needs two replicas, not {replicas:?}"));
     };
 
-    let (choices, mut rng) = (&sim.plan.choices, sim.plan.choices.rng("script"));
+    let choices = &sim.plan.choices;
+    let mut rng = sim.plan.choices.rng("script");
     let (kind, absence, mut settings) = ScriptedReader::draw(choices);
     if settings.get("auto.offset.reset").is_none() && choices.has("script/latest", 40) {
         // A truncation is no reset, so even this consumer goes on where the logs diverge.

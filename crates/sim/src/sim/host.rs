@@ -485,7 +485,9 @@ struct ConnectionTap {
 impl RequestTap for ConnectionTap {
     fn pass(&self, request: Bytes) -> BoxFuture<'_, (Bytes, Option<ResponseTap>)> {
         Box::pin(async move {
-            let (sim, id, peer) = (&self.sim, self.id, self.peer);
+            let sim = &self.sim;
+            let id = self.id;
+            let peer = self.peer;
             let is_metadata = request.starts_with(&(ApiKey::UpdateMetadata as i16).to_be_bytes());
             let staleness =
                 || sim.host(id).filter(|_| is_metadata).and_then(|host| *host.staleness.lock());

@@ -100,7 +100,8 @@ pub(super) fn note_forgotten_producer(
 ) {
     let history = &mut *sim.history();
     let ReplicaView { ref topic, topic_id, partition, leader, log_end_offset: offset, .. } = *view;
-    let (at, producer_id) = (sim.now(), batch.producer_id);
+    let at = sim.now();
+    let producer_id = batch.producer_id;
     let is_own = |header: &&BatchHeader| header.producer_id == producer_id;
     let own: Vec<_> = history
         .archive
@@ -146,7 +147,8 @@ impl Change<'_> {
         let ReplicaView {
             ref topic, topic_id, partition, leads, leader_epoch, high_watermark, ..
         } = *self.view;
-        let (at, broker) = (self.sim.now(), self.broker);
+        let at = self.sim.now();
+        let broker = self.broker;
         let is_new_role = before
             .is_none_or(|before| (before.leads, before.leader_epoch) != (leads, leader_epoch));
         if is_new_role {
@@ -193,7 +195,8 @@ impl Change<'_> {
 
     fn note_removal(&self, archived: &mut ArchivedLog) {
         let ReplicaView { ref topic, partition, log_start_offset: start_offset, .. } = *self.view;
-        let (at, broker) = (self.sim.now(), self.broker);
+        let at = self.sim.now();
+        let broker = self.broker;
         if start_offset > archived.removals.last().map_or(0, |last| last.start_offset) {
             note!(self.sim.trace, "b{broker} starts {topic}-{partition} at {start_offset}");
             archived.removals.push(Removal {
@@ -271,7 +274,8 @@ impl Change<'_> {
 
     /// The replica's batches that start in this range, as far as it has them.
     fn read(&self, from: i64, to: i64) -> Vec<RecordBatch> {
-        let (mut offset, mut batches) = (from.max(self.view.log_start_offset), Vec::new());
+        let mut offset = from.max(self.view.log_start_offset);
+        let mut batches = Vec::new();
         while let Some(read) = self
             .log
             .read(offset, usize::MAX, to, true)

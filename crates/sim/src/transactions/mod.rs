@@ -128,7 +128,8 @@ pub(crate) async fn wait_for_end(sim: &Sim) -> bool {
         // Only a routine refresh shows new partitions to the leader of a classic group.
         until += METADATA_MAX_AGE;
     }
-    let (mut pause, mut reads) = (secs(1), 0);
+    let mut pause = secs(1);
+    let mut reads = 0;
     while Instant::now() < until {
         if has_ended(sim) {
             return true;

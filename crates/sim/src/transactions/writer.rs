@@ -20,7 +20,8 @@ pub(super) async fn write(program: Arc<Program>) -> Result<()> {
 /// Builds the producer. With two phases, it ends the transaction that an earlier instance has
 /// prepared.
 pub(super) async fn build_producer(program: &Program) -> Result<Option<TransactionalProducer>> {
-    let (sim, limit) = (&program.sim, program.plan.max_block());
+    let sim = &program.sim;
+    let limit = program.plan.max_block();
     let mut builder =
         TransactionalProducer::from_properties(program.properties(&program.plan.producer));
     if has_two_phases(program) {

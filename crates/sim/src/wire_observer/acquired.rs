@@ -45,7 +45,8 @@ impl PendingShareFetch {
                 topic.and_then(|topic| Some(topic.partition(view.partition)?.leader_epoch));
             ((view.topic_id, view.partition), newest == Some(view.leader_epoch))
         });
-        let (at, led) = (sim.now(), led.collect::<Vec<_>>());
+        let at = sim.now();
+        let led = led.collect::<Vec<_>>();
         let fetches = &mut sim.history().share.fetches;
         let partitions = led.iter().map(|(partition, _)| *partition).collect();
         fetches.push(SentShareFetch { partitions, at, has_response: false });

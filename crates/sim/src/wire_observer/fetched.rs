@@ -142,8 +142,9 @@ impl FetchObserver {
         asked: RequestedPartition,
         data: &PartitionData,
     ) {
-        let (at, partition, RequestedPartition { offset, leader_epoch }) =
-            (wire_observer.sim.now(), data.partition_index, asked);
+        let at = wire_observer.sim.now();
+        let partition = data.partition_index;
+        let RequestedPartition { offset, leader_epoch } = asked;
         let max_high_watermark = self.max_high_watermark.entry((topic_id, partition)).or_insert(-1);
         match data.error_code {
             ErrorCode::NONE => {

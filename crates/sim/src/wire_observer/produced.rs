@@ -32,7 +32,8 @@ pub(super) fn note_request(
     if history.sent_by(client).next().is_none() {
         return carried;
     }
-    let (mut count, mut largest_batch) = (0, 0);
+    let mut count = 0;
+    let mut largest_batch = 0;
     for topic in &request.topic_data {
         for data in &topic.partition_data {
             let batches = data.records.clone().unwrap_or_default();
@@ -41,8 +42,8 @@ pub(super) fn note_request(
             for batch in RecordBatches::new(batches).flatten() {
                 let decoded = batch.records(MAX_INFLATED).into_iter().flatten().flatten();
                 let header = batch.header();
-                let (producer_id, sequence) =
-                    (header.producer_id, (header.producer_epoch, header.base_sequence));
+                let producer_id = header.producer_id;
+                let sequence = (header.producer_epoch, header.base_sequence);
                 let attempt = ProduceAttempt {
                     at,
                     partition: data.index,

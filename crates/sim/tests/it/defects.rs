@@ -22,7 +22,8 @@ const SHARE_GROUP: &[&str] =
 
 #[track_caller]
 fn finds(world: &[&str], defect: Defect, violations: &[&str]) {
-    let (mut forced, mut missing) = (Forced::with(world), violations.to_vec());
+    let mut forced = Forced::with(world);
+    let mut missing = violations.to_vec();
     forced.turn_off("*");
     let are_all_found = |seed| {
         let report = run(

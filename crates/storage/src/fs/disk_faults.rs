@@ -291,7 +291,8 @@ mod tests {
     fn full_disk_has_the_space_of_deleted_files() {
         let faults = DiskFaults::default();
         let fs = faults.wrap(MemoryFileSystem::shared());
-        let (dir, reserve) = (Path::new("dir"), Path::new("reserve"));
+        let dir = Path::new("dir");
+        let reserve = Path::new("reserve");
         fs.create_dir_all(dir).unwrap();
         let write = |name: &str, bytes: usize| {
             let file = fs.open(&dir.join(name), OpenMode::Create).unwrap();

@@ -341,7 +341,8 @@ impl FileSystem for FaultyFileSystem {
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>> {
         self.before(FsOperation::Open, path)?;
-        let (inner, generation) = (self.inner.lock(path)?, self.state.lock().generation);
+        let inner = self.inner.lock(path)?;
+        let generation = self.state.lock().generation;
         Ok(Box::new(FaultyLock {
             fs: self.clone(),
             path: path.to_owned(),

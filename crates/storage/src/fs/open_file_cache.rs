@@ -329,8 +329,10 @@ impl FileSystem for CachedFileSystem {
             // This has no effect or is an error.
             return self.0.inner.rename(from, to);
         }
-        let (moved, replaced) = (self.0.names.files_at(from), self.0.names.files_at(to));
-        let (mut moved_states, mut replaced_states) = (lock_all(&moved), lock_all(&replaced));
+        let moved = self.0.names.files_at(from);
+        let replaced = self.0.names.files_at(to);
+        let mut moved_states = lock_all(&moved);
+        let mut replaced_states = lock_all(&replaced);
         self.0.keep_open(&replaced, &mut replaced_states);
         // Close the files first. Windows cannot rename a directory that has open files.
         for state in moved_states.iter_mut().filter(|state| state.path != from) {
@@ -583,7 +585,8 @@ mod tests {
     const PATHS: [&str; 6] = ["a", "b", "a/x", "a/y", "b/x", "b/y"];
 
     fn actions() -> impl Strategy<Value = Vec<Action>> {
-        let (path, file) = (0..PATHS.len(), 0usize..8);
+        let path = 0..PATHS.len();
+        let file = 0usize..8;
         let action = prop_oneof![
             3 => path.clone().prop_map(Action::Open),
             1 => file.clone().prop_map(Action::Close),
@@ -639,10 +642,11 @@ mod tests {
             for fs in [&fs, &plain] {
                 PATHS[..2].iter().for_each(|dir| fs.create_dir_all(Path::new(dir)).unwrap());
             }
-            let (mut files, mut plain_files) = (Vec::new(), Vec::new());
+            let mut files = Vec::new();
+            let mut plain_files = Vec::new();
             for action in &actions {
-                let (found, expected) =
-                    (apply(&fs, &mut files, action), apply(&plain, &mut plain_files, action));
+                let found = apply(&fs, &mut files, action);
+                let expected = apply(&plain, &mut plain_files, action);
                 prop_assert_eq!(found, expected, "{:?}", action);
             }
         }

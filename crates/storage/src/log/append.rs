@@ -134,7 +134,8 @@ impl Log {
         let batches = parse_batches(records, true)?;
         let headers: Vec<_> = batches.iter().map(|batch| *batch.header()).collect();
         let Some(first) = headers.first() else { return Ok(None) };
-        let (start, mut end) = (self.log_start_offset(), self.log_end_offset());
+        let start = self.log_start_offset();
+        let mut end = self.log_end_offset();
         let starts_within_batch =
             start == end && (first.base_offset..first.next_offset()).contains(&start);
         if starts_within_batch {
@@ -180,7 +181,8 @@ impl Log {
     /// [`append_as_follower`](Self::append_as_follower).
     #[must_use]
     pub fn follower_append_may_wait(&self, records: &[u8], now_ms: i64) -> bool {
-        let (mut rest, mut last) = (records, None);
+        let mut rest = records;
+        let mut last = None;
         while let Ok(header) = BatchHeader::parse(rest) {
             rest = rest.get(header.size_in_bytes()..).unwrap_or_default();
             last = Some(header);
@@ -411,8 +413,8 @@ impl Log {
             return Err(StorageError::StaleVerification { producer_id });
         }
         let Some(entry) = self.producer_state.last_entry(producer_id) else { return Ok(()) };
-        let (current_epoch, is_open) =
-            (entry.producer_epoch, entry.current_txn_first_offset.is_some());
+        let current_epoch = entry.producer_epoch;
+        let is_open = entry.current_txn_first_offset.is_some();
         let must_bump = is_open && check == Some(TransactionCheck::MarkerBumpsEpoch);
         if producer_epoch < current_epoch || (must_bump && producer_epoch == current_epoch) {
             return Err(StorageError::InvalidProducerEpoch {

@@ -94,7 +94,9 @@ impl Log {
             return None;
         }
         let segments = self.shared.segments();
-        let (mut clean, mut dirty, mut oldest) = (0, 0, None);
+        let mut clean = 0;
+        let mut dirty = 0;
+        let mut oldest = None;
         for segment in
             segments.iter().take_while(|segment| segment.base_offset() < first_uncleanable)
         {
@@ -120,7 +122,8 @@ impl Log {
     /// passes it back when it opens the log.
     #[must_use]
     pub fn first_dirty_offset(&self) -> i64 {
-        let (start, end) = (self.log_start_offset(), self.log_end_offset());
+        let start = self.log_start_offset();
+        let end = self.log_end_offset();
         if self.compaction_state.first_dirty_offset > end {
             start
         } else {
@@ -258,7 +261,8 @@ impl CompactionPass {
     pub fn next_group(&mut self) -> Result<Option<CleanedGroup>> {
         while let Some(old) = self.groups.next() {
             if self.write(&old)? {
-                let (fs, dir) = (Arc::clone(&self.fs), self.dir.clone());
+                let fs = Arc::clone(&self.fs);
+                let dir = self.dir.clone();
                 return Ok(Some(CleanedGroup { old, truncations: self.truncations, fs, dir }));
             }
         }
@@ -269,7 +273,8 @@ impl CompactionPass {
     /// content would not change.
     fn write(&mut self, old: &[Arc<LogSegment>]) -> Result<bool> {
         let (Some(first), Some(last)) = (old.first(), old.last()) else { return Ok(false) };
-        let (base, end) = (first.base_offset(), last.next_offset());
+        let base = first.base_offset();
+        let end = last.next_offset();
         let cleaned = LogSegment::create(&*self.fs, &self.dir, base, CLEANED, self.now_ms)?;
         if old.iter().any(|segment| segment.txn_index.has_file()) {
             // Create the file even if it stays empty: it must replace the old one.
@@ -405,7 +410,8 @@ fn group_segments_by_size(
     let limit = u64::try_from(config.segment_bytes).unwrap_or(0);
     let max_entries = usize::try_from(config.segment_index_bytes).unwrap_or(0) / 12;
     let mut groups: Vec<Vec<Arc<LogSegment>>> = Vec::new();
-    let (mut size, mut entries) = (0, 0);
+    let mut size = 0;
+    let mut entries = 0;
     for segment in segments {
         let fits = groups.last().and_then(|group| group.first()).is_some_and(|first| {
             let span = segment.next_offset().saturating_sub(first.base_offset());
@@ -420,7 +426,8 @@ fn group_segments_by_size(
                 group.push(segment);
             }
             None => {
-                (size, entries) = (segment.size(), segment.index_entries());
+                size = segment.size();
+                entries = segment.index_entries();
                 groups.push(vec![segment]);
             }
         }
@@ -515,7 +522,8 @@ impl OffsetMap {
     }
 
     fn hash(&self, key: &[u8]) -> u128 {
-        let (high, low) = (self.secrets.0.hash_one(key), self.secrets.1.hash_one(key));
+        let high = self.secrets.0.hash_one(key);
+        let low = self.secrets.1.hash_one(key);
         u128::from(high) << 64 | u128::from(low)
     }
 }

@@ -118,7 +118,8 @@ impl Log {
     /// never join the ISR. Below `min.insync.replicas`, the leader would also refuse the write that
     /// could close the gap.
     pub(super) fn remove_trailing_gap(&mut self, now_ms: i64) -> Result<()> {
-        let (segments, start) = (self.shared.segments(), self.log_start_offset());
+        let segments = self.shared.segments();
+        let start = self.log_start_offset();
         let last = segments.iter().rfind(|segment| segment.size() > 0);
         let end = last.map_or(start, |last| last.next_offset().max(start));
         if end >= self.log_end_offset() {
@@ -214,7 +215,8 @@ impl Log {
     /// # Errors
     /// [`StorageError::OffsetOutOfRange`] for an offset above `high_watermark`, or a storage error.
     pub fn delete_records(&mut self, offset: i64, high_watermark: i64) -> Result<i64> {
-        let (start, end) = (self.log_start_offset(), high_watermark.min(self.log_end_offset()));
+        let start = self.log_start_offset();
+        let end = high_watermark.min(self.log_end_offset());
         if offset > end || offset < 0 {
             return Err(StorageError::OffsetOutOfRange { offset, start, end });
         }
@@ -264,8 +266,10 @@ impl Log {
         self.shared.log_start_offset.fetch_max(start, Ordering::AcqRel);
         self.shared.set_segments(kept);
         self.shared.leader_epochs.write().truncate_from_start(self.log_start_offset());
-        let (fs, dir) = (Arc::clone(&self.fs), self.dir.clone());
-        let (base_offset, start_marker) = (oldest.base_offset(), self.start_marker.replace(start));
+        let fs = Arc::clone(&self.fs);
+        let dir = self.dir.clone();
+        let base_offset = oldest.base_offset();
+        let start_marker = self.start_marker.replace(start);
         Ok(Some(DetachedSegment {
             fs,
             dir,
@@ -284,7 +288,8 @@ impl Log {
         now_ms: i64,
         high_watermark: i64,
     ) -> bool {
-        let (policy, next) = (self.config.cleanup_policy, segments.get(1));
+        let policy = self.config.cleanup_policy;
+        let next = segments.get(1);
         let end = next.map_or(self.log_end_offset(), |next| next.base_offset());
         let is_empty = next.is_none() && oldest.size() == 0;
         if is_empty || end > high_watermark {
@@ -529,7 +534,9 @@ impl CleanedGroup {
     /// Replaces the old files with the new ones, and opens them. Takes long, and needs no lock on
     /// the log.
     pub(crate) fn replace_files(&self, now_ms: i64) -> Result<LogSegment> {
-        let (fs, dir, base) = (&*self.fs, self.dir.as_path(), self.base_offset());
+        let fs = &*self.fs;
+        let dir = self.dir.as_path();
+        let base = self.base_offset();
         fs.sync_dir(dir).at(dir)?;
         rename(fs, dir, base, &INDEXES, CLEANED, SWAP)?;
         rename(fs, dir, base, &BATCHES, CLEANED, SWAP)?;
@@ -561,7 +568,8 @@ pub(super) fn finish_swaps(
         let segments = names.filter_map(parse_segment_file);
         segments.filter(|(_, suffix)| *suffix == LOG_SUFFIX).map(|(base, _)| base).collect()
     };
-    let (old, swapped) = (bases(""), bases(SWAP));
+    let old = bases("");
+    let swapped = bases(SWAP);
     for base in &swapped {
         tracing::info!(dir = %dir.display(), base, "completing an interrupted compaction");
         // Read only the batches: the indexes may have been renamed already.

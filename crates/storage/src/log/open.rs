@@ -534,7 +534,9 @@ fn open_segments(
         let recovered = unflushed
             || (lacks_epochs && segment.size() > 0)
             || !check_and_load(&segment, options.clean_shutdown, interval)?;
-        let (mut cut, mut expected, mut gap_before_last) = (0, base, None);
+        let mut cut = 0;
+        let mut expected = base;
+        let mut gap_before_last = None;
         if recovered {
             cut = segment.recover(interval, |batch| {
                 let header = batch.header();

@@ -231,7 +231,8 @@ impl LogView {
         min_one_message: bool,
     ) -> Result<FetchData> {
         let segments = &self.segments;
-        let (start, end) = (self.log_start_offset, self.log_end_offset);
+        let start = self.log_start_offset;
+        let end = self.log_end_offset;
         if start_offset < start || start_offset > end {
             return Err(StorageError::OffsetOutOfRange { offset: start_offset, start, end });
         }

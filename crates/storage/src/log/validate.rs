@@ -197,8 +197,8 @@ impl ValidatedRecords {
             return Ok(());
         }
         let to_size = |setting| usize::try_from(setting).unwrap_or(0);
-        let (limit, segment_bytes) =
-            (to_size(config.max_message_bytes), to_size(config.segment_bytes));
+        let limit = to_size(config.max_message_bytes);
+        let segment_bytes = to_size(config.segment_bytes);
         let sizes = self.batches.iter().map(|batch| batch.bytes().len());
         if let Some(size) = sizes.clone().find(|size| *size > limit) {
             return Err(StorageError::MessageTooLarge { size, limit });
@@ -220,7 +220,8 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
         return invalid("the batch has no records");
     }
     if i64::from(header.last_offset_delta) + 1 != i64::from(header.record_count) {
-        let (delta, count) = (header.last_offset_delta, header.record_count);
+        let delta = header.last_offset_delta;
+        let count = header.record_count;
         return invalid(format!(
             "the last offset delta is {delta}, but the batch has {count} records"
         ));
@@ -233,7 +234,8 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
             return invalid("clients must not set the timestamp type LogAppendTime");
         }
         if header.has_producer_id() && (header.base_sequence < 0 || header.producer_epoch < 0) {
-            let (sequence, epoch) = (header.base_sequence, header.producer_epoch);
+            let sequence = header.base_sequence;
+            let epoch = header.producer_epoch;
             return invalid(format!(
                 "the batch has a producer id, but sequence number {sequence} and producer epoch \
                  {epoch}"
@@ -274,8 +276,8 @@ fn validate_keys_and_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: 
 }
 
 fn validate_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> Result<()> {
-    let (before, after) =
-        (config.message_timestamp_before_max_ms, config.message_timestamp_after_max_ms);
+    let before = config.message_timestamp_before_max_ms;
+    let after = config.message_timestamp_after_max_ms;
     let Some(oldest) = info.min_timestamp else { return Ok(()) };
     let (timestamp, allowed) = if now_ms.saturating_sub(oldest) > before {
         (oldest, format!("message.timestamp.before.max.ms={before}"))

@@ -101,8 +101,9 @@ fn lines(ids: &[(TopicPartition, Uuid)]) -> String {
 
 fn parse(line: &str) -> Option<(TopicPartition, Uuid)> {
     let mut words = line.split(' ');
-    let (topic, partition, id) =
-        (words.next()?, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let topic = words.next()?;
+    let partition = words.next()?.parse().ok()?;
+    let id = words.next()?.parse().ok()?;
     words.next().is_none().then(|| (TopicPartition::new(topic, partition), id))
 }
 

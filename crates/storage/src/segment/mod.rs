@@ -361,7 +361,8 @@ impl LogSegment {
         let wanted = size.saturating_sub(bytes);
         let mut position = 0;
         // Positions increase with the offsets, so search the index entries by position.
-        let (mut low, mut high) = (0, self.offset_index.len());
+        let mut low = 0;
+        let mut high = self.offset_index.len();
         while low < high {
             let middle = low + (high - low) / 2;
             match self
@@ -478,7 +479,8 @@ impl SegmentProgress {
 /// The size of all complete batches in `bytes` that start before `end_offset`, and the offset after
 /// the last one.
 fn whole_batches(bytes: &Bytes, end_offset: i64) -> (usize, Option<i64>) {
-    let (mut kept, mut next_offset) = (0, None);
+    let mut kept = 0;
+    let mut next_offset = None;
     while let Some(rest) = bytes.get(kept..).filter(|rest| rest.len() >= BATCH_HEADER_LEN) {
         let Ok(header) = BatchHeader::parse(rest) else { break };
         if header.size_in_bytes() > rest.len() || header.base_offset >= end_offset {

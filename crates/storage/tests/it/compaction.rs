@@ -83,13 +83,16 @@ fn log_36_compaction_keeps_the_last_record_of_each_key() {
         let fs = disk();
         let mut log = open_compacted(&fs, compacted());
         for n in 0..60 {
-            let (first, second) = (format!("k{}", n % 7), format!("k{}", n % 3));
+            let first = format!("k{}", n % 7);
+            let second = format!("k{}", n % 3);
             let value = format!("value {n}");
             let records = [(&*first, Some(&*value)), (&*second, Some(&*value))];
             let batch = batch_of(&records, codec, NOW + n, Seal::default());
             log.append_as_leader(batch, 0, AppendOrigin::Client, NOW).unwrap();
         }
-        let (before, bases, size) = (found(&log), log.segment_base_offsets(), log.size());
+        let before = found(&log);
+        let bases = log.segment_base_offsets();
+        let size = log.size();
         let active = *bases.last().unwrap();
         log.set_config(changed(compacted(), |config| config.segment_bytes = 4_096));
         assert!(clean(&mut log, NOW).unwrap());
@@ -263,7 +266,8 @@ fn log_36_truncation_cancels_a_running_compaction() {
 fn log_36_compaction_ends_if_the_high_watermark_is_within_a_batch() {
     let meta =
         MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
-    let (fs, options) = (MemoryFileSystem::shared(), LogManagerOptions::new(meta));
+    let fs = MemoryFileSystem::shared();
+    let options = LogManagerOptions::new(meta);
     let logs = LogManager::open(fs, Path::new("data"), options, |_| compacted(), NOW).unwrap();
     let handle = logs.get_or_create(&topic_partition(), None, compacted(), NOW).unwrap();
     for _ in 0..40 {
@@ -342,7 +346,8 @@ fn log_36_kill_during_compaction_leaves_valid_indexes() {
             put(&mut log, &[(&format!("k{}", n % 40), Some(&format!("{n:5}")))]);
         }
         log.flush(i64::MAX).unwrap();
-        let (recovery_point, records) = (log.recovery_point(), found(&log));
+        let recovery_point = log.recovery_point();
+        let records = found(&log);
         log.set_config(large());
         faulty.cut_power_after(operations);
         let is_done = clean(&mut log, NOW).is_ok();
@@ -439,7 +444,8 @@ impl Model {
         let end = self.records.last().map_or(0, |(offset, ..)| offset + 1);
         assert!(log.log_end_offset() >= end, "ends at {}, not {end}", log.log_end_offset());
         let known = replay(&found);
-        let (without, mut with) = (replay(&self.records), self.records.clone());
+        let without = replay(&self.records);
+        let mut with = self.records.clone();
         with.append(&mut self.in_flight);
         if log.log_end_offset() == end {
             assert_eq!(known, without);
@@ -457,7 +463,8 @@ fn compacted_with_retention() -> LogConfig {
 }
 
 fn open_to_crash(fs: &SharedFileSystem, recovery_point: i64) -> Result<Log> {
-    let (fsync, config) = (FsyncPolicy::EveryBatch, compacted_with_retention());
+    let fsync = FsyncPolicy::EveryBatch;
+    let config = compacted_with_retention();
     let options = LogOptions { fsync, config, recovery_point, ..LogOptions::default() };
     Log::open(fs.clone(), Path::new("data"), topic_partition(), options, NOW)
 }

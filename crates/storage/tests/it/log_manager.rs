@@ -49,7 +49,8 @@ fn fill(manager: &LogManager, partitions: i32) {
 
 #[test]
 fn replication_73_damage_outlasts_a_clean_shutdown() {
-    let (fs, dir) = (MemoryFileSystem::shared(), Path::new("data"));
+    let fs = MemoryFileSystem::shared();
+    let dir = Path::new("data");
     let first = manager(&fs, dir).unwrap();
     fill(&first, 1);
     first.shutdown().unwrap();
@@ -164,7 +165,8 @@ fn logs_are_opened_on_all_recovery_threads() {
     let fs: SharedFileSystem = Arc::new(disk.clone());
     fill(&manager(&fs, Path::new("data")).unwrap(), 12);
     let threads = Arc::new(Mutex::new(BTreeSet::new()));
-    let (seen, all_threads_started) = (Arc::clone(&threads), Condvar::new());
+    let seen = Arc::clone(&threads);
+    let all_threads_started = Condvar::new();
     disk.on_operation(move |_, path| {
         if path.ends_with("00000000000000000000.log") {
             let mut seen = seen.lock().unwrap();
@@ -579,7 +581,8 @@ fn power_cut_gives_a_new_log_no_records_of_a_deleted_one() {
         let options = LogManagerOptions { fsync: FsyncPolicy::Os, ..manager_options(1) };
         let first =
             LogManager::open(fs.clone(), Path::new("data"), options, |_| LogConfig::default(), NOW);
-        let (first, name) = (first.unwrap(), TopicPartition::new("orders.v-1", 0));
+        let first = first.unwrap();
+        let name = TopicPartition::new("orders.v-1", 0);
         for _ in 0..10 {
             fill(&first, 1);
         }
@@ -608,7 +611,8 @@ fn retention_waits_for_the_disk_with_the_log_unlocked() {
     for _ in 0..30 {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
-    let (log, operations) = (Arc::clone(&handle), Arc::new(Mutex::new(0)));
+    let log = Arc::clone(&handle);
+    let operations = Arc::new(Mutex::new(0));
     let counted = Arc::clone(&operations);
     faulty.on_operation(move |operation, path| {
         assert!(log.log().try_lock().is_some(), "{operation:?} {}", path.display());
@@ -632,7 +636,8 @@ fn compaction_waits_for_the_disk_with_the_log_unlocked() {
     for _ in 0..30 {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
-    let (log, operations) = (Arc::clone(&handle), Arc::new(Mutex::new(0)));
+    let log = Arc::clone(&handle);
+    let operations = Arc::new(Mutex::new(0));
     let counted = Arc::clone(&operations);
     faulty.on_operation(move |operation, path| {
         assert!(log.log().try_lock().is_some(), "{operation:?} {}", path.display());
@@ -659,7 +664,8 @@ fn roll_during_retention_does_not_fail_appends() {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
     // Each time before retention removes a snapshot, a producer fills a segment.
-    let (log, is_appending) = (Arc::clone(&handle), Mutex::new(()));
+    let log = Arc::clone(&handle);
+    let is_appending = Mutex::new(());
     faulty.on_operation(move |operation, path| {
         let is_removal = operation == FsOperation::ChangeEntry
             && path.extension().is_some_and(|suffix| suffix == "snapshot");
@@ -738,8 +744,8 @@ fn log_34_marker_of_a_shutdown_comes_after_all_data() {
             assert!(is_clean || !is_done, "{plan:?}");
             assert!(!is_clean || next.logs().len() == 3, "{plan:?} after {operations}");
             for handle in next.logs().into_iter().filter(|_| is_clean) {
-                let (mut log, partition) =
-                    (handle.log().lock(), handle.topic_partition().partition);
+                let mut log = handle.log().lock();
+                let partition = handle.topic_partition().partition;
                 assert_eq!(
                     (read_all(&log, 1 << 20).len(), log.integrity()),
                     (3, LogIntegrity::Intact)

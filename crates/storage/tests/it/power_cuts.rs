@@ -54,7 +54,8 @@ impl Model {
     }
 
     fn apply(&mut self, log: &mut Log, action: Action) -> Result<()> {
-        (self.in_flight, self.lowest_end) = (Vec::new(), None);
+        self.in_flight = Vec::new();
+        self.lowest_end = None;
         match action {
             Action::Append { records } => {
                 self.next_name += 1;
@@ -85,7 +86,8 @@ impl Model {
     /// Compares the log with the model. Continues with the records that were found.
     fn check(&mut self, log: &Log) {
         let found = read_all(log, 333);
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let start = log.log_start_offset();
+        let end = log.log_end_offset();
         let acknowledged = self.lowest_end.unwrap_or(self.end());
         assert!(end >= acknowledged, "ends at {end}, {acknowledged} was acknowledged");
         assert!(end <= self.end() + self.in_flight.len() as i64, "{end} is more than was written");
@@ -150,7 +152,8 @@ config.retention_bytes = 1500;
         let mut recovery_point = 0;
         for (actions, cut_after, seed, checkpoint) in rounds {
             faulty.cut_power_after(cut_after);
-            (model.in_flight, model.lowest_end) = (Vec::new(), None);
+            model.in_flight = Vec::new();
+            model.lowest_end = None;
             if let Ok(mut log) = open_log(&fs, &config, recovery_point) {
                 for action in actions {
                     if model.apply(&mut log, action).is_err() {
@@ -171,7 +174,8 @@ config.retention_bytes = 1500;
 fn file_is_lost_with_a_new_directory_that_was_renamed() {
     use milena_storage::fs::{FileSystem, OpenMode};
 
-    let (fs, dir) = (FaultyFileSystem::new(MemoryFileSystem::shared()), Path::new("new"));
+    let fs = FaultyFileSystem::new(MemoryFileSystem::shared());
+    let dir = Path::new("new");
     fs.create_dir_all(dir).unwrap();
     fs.open(&dir.join("file"), OpenMode::Create).unwrap();
     fs.sync_dir(dir).unwrap();

@@ -16,8 +16,10 @@ fn batch_of(codec: Compression, count: i32, body: &[u8]) -> Bytes {
     tampered(&bytes, |header| {
         header.batch_length = length;
         header.attributes = header.attributes.with_compression(codec);
-        (header.record_count, header.last_offset_delta) = (count, count - 1);
-        (header.base_timestamp, header.max_timestamp) = (NOW, NOW);
+        header.record_count = count;
+        header.last_offset_delta = count - 1;
+        header.base_timestamp = NOW;
+        header.max_timestamp = NOW;
     })
 }
 

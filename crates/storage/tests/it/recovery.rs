@@ -139,7 +139,8 @@ fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
         let mut log = open(&fs, options(small_segments(200)));
         fill(&mut log, 6);
         log.flush(i64::MAX).unwrap();
-        let (from_offset, recovery_point) = (log.segment_base_offsets()[1], log.log_end_offset());
+        let from_offset = log.segment_base_offsets()[1];
+        let recovery_point = log.log_end_offset();
         drop(log);
         let segment = log_file(from_offset, "log");
         if is_deleted {
@@ -195,8 +196,9 @@ fn log_38_log_never_ends_in_a_gap() {
                 }
             }
             let mut options = options(config.clone());
-            (options.recovery_point, options.log_start_offset, options.clean_shutdown) =
-                (9, start, clean_shutdown);
+            options.recovery_point = 9;
+            options.log_start_offset = start;
+            options.clean_shutdown = clean_shutdown;
             let mut log = open(&fs, options);
             let mut records = read_all(&log, 100);
             let is_intact = |offset: i64| (combination >> (2 * (offset / 3))) & 3 == 3;
@@ -427,7 +429,8 @@ fn log_31_recovery_keeps_segments_after_an_offset_gap() {
         let batch = Batch::numbered("a", 3).sealed(Seal { base_offset, ..Seal::default() });
         log.append_as_follower(batch, NOW).unwrap();
     }
-    let (segments, records) = (log.segment_base_offsets(), read_all(&log, 1000));
+    let segments = log.segment_base_offsets();
+    let records = read_all(&log, 1000);
     assert!(segments.len() > 5 && records.len() == 60);
     // Like a kill -9.
     drop(log);

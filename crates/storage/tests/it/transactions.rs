@@ -74,9 +74,11 @@ fn log_of(fs: &SharedFileSystem, script: &str) -> Log {
 /// The offsets of the records that a consumer with `read_committed` gets, and of the markers that
 /// it passes.
 fn read_committed(log: &Log) -> (Vec<i64>, Vec<i64>) {
-    let (reader, mut offset) = (log.reader(), log.log_start_offset());
+    let reader = log.reader();
+    let mut offset = log.log_start_offset();
     let stable = reader.last_stable_offset(log.log_end_offset());
-    let (mut records, mut markers) = (Vec::new(), Vec::new());
+    let mut records = Vec::new();
+    let mut markers = Vec::new();
     while offset < stable {
         let read = reader.read(offset, 160, stable, true).unwrap();
         assert!(read.next_offset > offset, "reading at {offset} makes no progress");
@@ -239,7 +241,8 @@ fn transactions_44_aborted_are_in_the_order_of_their_markers() {
 
 #[test]
 fn transactions_45_index_is_rebuilt_cut_and_deleted() {
-    let (fs, path) = (disk(), Path::new(INDEX));
+    let fs = disk();
+    let path = Path::new(INDEX);
     let entry = [vec![0, 0], [1, 0, 1, 2].map(i64::to_be_bytes).concat()].concat();
     let content = || read_file(&*fs, path, 1_000).unwrap();
     drop(log_of(&fs, "b b- a a+ a"));
@@ -277,7 +280,8 @@ fn transactions_45_deleted_indexes_are_rebuilt() {
 
 #[test]
 fn transactions_45_index_cut_between_entries_is_rebuilt() {
-    let (fs, path) = (disk(), Path::new(INDEX));
+    let fs = disk();
+    let path = Path::new(INDEX);
     log_of(&fs, "a a- a a- a a+").close().unwrap();
     let content = read_file(&*fs, path, 1_000).unwrap();
     for length in [34, 0] {
@@ -348,7 +352,8 @@ fn transactions_47_marker_outlives_its_records() {
 
 /// The offsets of the committed records before the first open transaction of a script.
 fn expected(steps: &[String]) -> Vec<i64> {
-    let (mut open, mut committed) = (BTreeMap::<_, Vec<i64>>::new(), BTreeSet::new());
+    let mut open = BTreeMap::<_, Vec<i64>>::new();
+    let mut committed = BTreeSet::new();
     for (offset, step) in (0..).zip(steps) {
         match step.split_at(1) {
             (producer, "") => open.entry(producer).or_default().push(offset),
@@ -393,7 +398,8 @@ proptest! {
                 _ => log.flush(offset).unwrap(),
             }
             if event > 0 {
-                let (recovery_point, high_watermark) = (log.recovery_point(), offset);
+                let recovery_point = log.recovery_point();
+                let high_watermark = offset;
                 faulty.restart(CrashPlan::Torn(seed)).unwrap();
                 let restart = LogOptions { recovery_point, high_watermark, ..options(small_segments(400)) };
                 log = open(&fs, LogOptions { clean_shutdown: event == 1, ..restart });
@@ -407,7 +413,8 @@ proptest! {
         scripts in prop::collection::vec(prop::collection::vec("[abc][+-]?", 1..12), 1..8),
     ) {
         let fs = disk();
-        let (mut log, mut steps) = (open(&fs, options(compacted())), Vec::new());
+        let mut log = open(&fs, options(compacted()));
+        let mut steps = Vec::new();
         for (day, script) in (0..).zip(scripts) {
             play(&mut log, &script.join(" "));
             steps.extend(script);
@@ -415,7 +422,8 @@ proptest! {
             if day % 2 == 1 {
                 log = open(&fs, options(compacted()));
             }
-            let (found, expected) = (read_committed(&log).0, expected(&steps));
+            let found = read_committed(&log).0;
+            let expected = expected(&steps);
             prop_assert_eq!(found.last(), expected.last());
             prop_assert!(found.iter().all(|offset| expected.contains(offset)));
         }

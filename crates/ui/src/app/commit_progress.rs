@@ -71,10 +71,12 @@ mod tests {
             ("records after a pause", true, [(5, 5), (5, 9), (5, 9)], None),
             ("transaction marker", true, [(5, 6), (5, 6), (5, 6)], None),
         ] {
-            let (id, mut progress) = (TopicPartition::new("t", 0), CommitProgress::default());
+            let id = TopicPartition::new("t", 0);
+            let mut progress = CommitProgress::default();
             for (now, (committed, end)) in [0, 60_000, 120_000].into_iter().zip(polls) {
                 let mut partition = PartitionLag::default();
-                (partition.committed, partition.end) = (Some(committed), Some(end));
+                partition.committed = Some(committed);
+                partition.end = Some(end);
                 progress.update(&[(id.clone(), partition)], has_members, now);
             }
             assert_eq!(progress.stuck_since(&id, 120_000), expected, "{case}");

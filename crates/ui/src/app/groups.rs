@@ -176,7 +176,8 @@ impl GroupsSnapshot {
     /// Returns the groups in display order: an exact match of the filter, those with offsets beyond
     /// the log end, stuck ones, those whose lag is growing, and then the rest by lag.
     pub(crate) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
-        let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
+        let filter = params.filter.to_lowercase();
+        let topic = params.topic.as_deref();
         let is_named = |name: &str| name.to_lowercase().contains(&filter);
         let mut groups: Vec<_> = self.groups.values().collect();
         groups.retain(|group| {

@@ -199,7 +199,8 @@ pub(crate) async fn get(
         headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
     let mut log = app.live.log.subscribe();
     Ok(stream("text/event-stream", move |out| async move {
-        let (_permit, subscription) = (permit, LiveSubscription::new(app, &params.want));
+        let _permit = permit;
+        let subscription = LiveSubscription::new(app, &params.want);
         loop {
             let parts = log.borrow_and_update().read(&subscription.channels, &mut seen);
             for part in parts {

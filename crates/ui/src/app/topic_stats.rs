@@ -90,7 +90,8 @@ impl TopicStats {
         if let Some(rate) = self.rate() {
             self.history.push(now, rate);
         }
-        (self.ends, self.offsets_read_at) = (ends, now);
+        self.ends = ends;
+        self.offsets_read_at = now;
     }
 }
 
@@ -157,13 +158,15 @@ impl TopicStatsCache {
     /// Makes the next request read the topic again, because the user has changed it.
     pub(crate) fn expire(&self, topic: &str) {
         if let Some(stats) = self.topics.lock().get_mut(topic) {
-            (stats.offsets_read_at, stats.settings_read_at) = (0, 0);
+            stats.offsets_read_at = 0;
+            stats.settings_read_at = 0;
         }
     }
 
     /// Returns the records per second of each leader.
     pub(crate) fn leader_rates(&self, topics: &[Arc<TopicInfo>]) -> BTreeMap<i32, f64> {
-        let (known, mut sums) = (self.topics.lock(), BTreeMap::<i32, f64>::new());
+        let known = self.topics.lock();
+        let mut sums = BTreeMap::<i32, f64>::new();
         for (leader, rate) in
             topics.iter().filter_map(|topic| known.get(&topic.name)).flat_map(|stats| &stats.rates)
         {
@@ -187,7 +190,8 @@ impl TopicStatsCache {
         topics: &'a [Arc<TopicInfo>],
         due_at: fn(&TopicStats) -> i64,
     ) -> Vec<&'a Arc<TopicInfo>> {
-        let (known, now) = (self.topics.lock(), now_ms());
+        let known = self.topics.lock();
+        let now = now_ms();
         topics
             .iter()
             .filter(|topic| known.get(&topic.name).is_none_or(|stats| due_at(stats) <= now))

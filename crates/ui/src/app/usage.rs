@@ -112,7 +112,8 @@ impl Disks {
 pub(crate) async fn poll_usage(app: Arc<App>) {
     loop {
         app.usage.wait_until_due(|| app.live.is_wanted("usage")).await;
-        let (cluster, mut usage) = (app.cluster.current().await, Usage::clone(&app.usage.latest()));
+        let cluster = app.cluster.current().await;
+        let mut usage = Usage::clone(&app.usage.latest());
         let is_small = cluster.topics.len() <= MAX_TOPIC_ROWS
             && cluster.health.partitions <= MAX_MEASURED_PARTITIONS;
         let failures = usage.disks.failures(now_ms());

@@ -48,11 +48,13 @@ pub(crate) async fn watch(app: Arc<App>) {
 async fn watch_while_wanted(app: &App) -> ApiResult<()> {
     let watch = ControlRequest::new(Command::Watch { topic: PROBE_TOPIC.to_owned() });
     let mut reports = ControlConnection::send(&app.config, watch).await?;
-    let (mut timeline, mut clients) = (Timeline::default(), ClientRates::default());
+    let mut timeline = Timeline::default();
+    let mut clients = ClientRates::default();
     timeline.apply(reports.next().await?);
     let (sender, mut measured) = mpsc::channel(1);
     let mut probe = Box::pin(run_probe(app, timeline.report.brokers.len(), sender));
-    let (mut wanted_at, mut probe_error) = (Instant::now(), None);
+    let mut wanted_at = Instant::now();
+    let mut probe_error = None;
     while wanted_at.elapsed() < if timeline.has_recent_fault() { FAULT_LINGER } else { LINGER } {
         let mut state = timeline.to_json();
         state["pinned"] = app.live.is_pinned(CHANNEL).into();

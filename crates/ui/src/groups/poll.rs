@@ -64,7 +64,8 @@ fn publish(app: &App, snapshot: &GroupsSnapshot) {
 /// Updates the groups whose brokers answer. The others keep their old figures, and the first error
 /// is returned.
 async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> {
-    let (mut names, mut outcome) = (Vec::new(), Ok(()));
+    let mut names = Vec::new();
+    let mut outcome = Ok(());
     snapshot.silent_brokers.clear();
     snapshot.streams_groups = 0;
     for group in snapshot.groups.values_mut() {

@@ -144,7 +144,8 @@ impl Access {
     }
 
     fn is_own_host(&self, host: &str) -> bool {
-        let (name, own) = (without_port(host), self.address.ip());
+        let name = without_port(host);
+        let own = self.address.ip();
         // DNS rebinding needs a name, so a server on all addresses can accept any address.
         let is_own_address = |ip: IpAddr| ip.is_loopback() || ip == own || own.is_unspecified();
         name.eq_ignore_ascii_case("localhost")

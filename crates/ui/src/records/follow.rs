@@ -63,8 +63,10 @@ pub(super) async fn follow(
     let mut decoder = RecordDecoder::new(app);
     loop {
         out.send_line(json!({ "progress": progress })).await?;
-        let (ends_at, read_before, mut rows, mut bytes) =
-            (Instant::now() + INTERVAL, progress.read, 0, 0);
+        let ends_at = Instant::now() + INTERVAL;
+        let read_before = progress.read;
+        let mut rows = 0;
+        let mut bytes = 0;
         'interval: while Instant::now() < ends_at {
             let Ok(polled) = timeout_at(ends_at, consumer.poll()).await else { break };
             let records =
@@ -119,10 +121,8 @@ pub(super) async fn follow(
 /// Adds the partitions that were added to the topic since the request began. Returns whether there
 /// were any.
 fn add_new_partitions(app: &App, topic: &Arc<str>, positions: &mut Positions) -> bool {
-    let (known, count) = (
-        positions.len(),
-        app.cluster.latest().topic(topic).map_or(0, |topic| topic.partitions.len()),
-    );
+    let known = positions.len();
+    let count = app.cluster.latest().topic(topic).map_or(0, |topic| topic.partitions.len());
     positions.extend(
         (known..count)
             .map(|id| (TopicPartition::new(Arc::clone(topic), id as i32), StartAt::Offset(0))),
@@ -154,7 +154,8 @@ async fn skip_to_newest(app: &App, positions: &mut Positions, count: i64) -> boo
             unread.push((offset, end));
         }
     }
-    let (share, mut has_skipped) = ((count / unread.len().max(1) as i64).max(1), false);
+    let share = (count / unread.len().max(1) as i64).max(1);
+    let mut has_skipped = false;
     for (offset, end) in unread {
         has_skipped |= *offset < end - share;
         *offset = (end - share).max(*offset);

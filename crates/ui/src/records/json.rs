@@ -21,7 +21,8 @@ const HEADER_OVERHEAD: usize = 16;
 /// Cuts the key, the value and the list of headers at `limit` bytes each. Such a record has
 /// `"cut":true`.
 pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limit: usize) -> Value {
-    let (mut headers, mut header_bytes) = (Vec::new(), 0);
+    let mut headers = Vec::new();
+    let mut header_bytes = 0;
     for header in record.headers.iter() {
         // The header that crosses the limit is still included, as the last one. Otherwise a record
         // with a long stack trace would seem to have no headers.

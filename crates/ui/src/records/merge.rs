@@ -118,7 +118,8 @@ impl Merge {
                 ReadDirection::Backward => unread.end - length..unread.end,
                 ReadDirection::Forward => unread.start..unread.start + length,
             };
-            let (direction, limit) = (self.direction, self.limit);
+            let direction = self.direction;
+            let limit = self.limit;
             (
                 *id,
                 Block {
@@ -142,12 +143,12 @@ impl Merge {
         self.due.remove(&(self.rank(scan.edge_timestamp), id));
         self.held_bytes += block.rows.iter().map(|row| row.line.len()).sum::<usize>();
         scan.edge_timestamp = block.edge_timestamp.or(scan.edge_timestamp);
-        (scan.last_length, scan.last_bytes) =
-            (block.offsets.end - block.offsets.start, block.bytes);
+        scan.last_length = block.offsets.end - block.offsets.start;
+        scan.last_bytes = block.bytes;
         match self.direction {
             ReadDirection::Backward => {
-                (scan.unread.end, scan.rows) =
-                    (block.offsets.start, block.rows.into_iter().rev().collect());
+                scan.unread.end = block.offsets.start;
+                scan.rows = block.rows.into_iter().rev().collect();
             }
             ReadDirection::Forward => (scan.unread.start, scan.rows) = (next_offset, block.rows),
         }
@@ -246,12 +247,14 @@ mod tests {
     /// Reads all pages of logs whose timestamps are their offsets. Returns the even offsets, and
     /// the number of rounds.
     fn read_all(logs: &[Vec<i64>], direction: ReadDirection, limit: usize) -> (Vec<i64>, usize) {
-        let (mut found, mut rounds) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut rounds = 0;
         let mut merge = Merge::new(direction, limit, (0..logs.len() as i32).map(|id| (id, 0..END)));
         while !merge.is_at_end() {
             rounds += 1;
             for (id, mut block) in merge.plan() {
-                let (log, start) = (&logs[id as usize], block.offsets.start);
+                let log = &logs[id as usize];
+                let start = block.offsets.start;
                 for &offset in log {
                     if (start..block.offsets.end).contains(&offset) {
                         block.add(offset, offset, 100, (offset % 2 == 0).then(String::new));

@@ -148,7 +148,8 @@ impl Scan {
             _ => offsets_of_place(&consumer, &selection.partitions, &place).await?,
         };
         let unread = offsets.iter().filter_map(|(id, offset)| {
-            let (start, end) = (*starts.get(id)?, *ends.get(id)?);
+            let start = *starts.get(id)?;
+            let end = *ends.get(id)?;
             let offset = (*offset).max(start).min(end);
             Some((
                 *id,

@@ -47,7 +47,8 @@ enum Subject {
 
 impl Search {
     pub(super) fn parse(text: &str, ignores_case: bool) -> Result<Self, String> {
-        let (mut terms, mut rest) = (Vec::new(), text.trim());
+        let mut terms = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             if terms.len() == MAX_TERMS {
                 return Err(format!("a search can have at most {MAX_TERMS} terms"));
@@ -155,7 +156,8 @@ impl Term {
             Subject::Anywhere => is_anywhere(&self.finder, content),
             Subject::Key => accepts(content.key),
             Subject::Header(name) => content.record.headers.iter().any(|header| {
-                let (key, name) = (header.key.as_bytes(), name.as_bytes());
+                let key = header.key.as_bytes();
+                let name = name.as_bytes();
                 (key == name || self.ignores_case && key.eq_ignore_ascii_case(name))
                     && accepts(header.value.as_deref())
             }),
@@ -298,7 +300,8 @@ mod tests {
 
     fn matches(search: &str, value: &str) -> bool {
         let mut record = ConsumerRecord::new("t", 0, 0);
-        (record.key, record.value) = (Some("us7".into()), Some(value.to_owned().into()));
+        record.key = Some("us7".into());
+        record.value = Some(value.to_owned().into());
         Search::parse(search, true).unwrap().matches(Content::of(&record))
     }
 

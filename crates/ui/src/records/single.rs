@@ -42,7 +42,8 @@ pub(crate) async fn get(
     Query(range): Query<ByteRange>,
 ) -> ApiResult<Response> {
     let permit = app.records.admit_reader().await?;
-    let (record, mut decoder) = (read(&app, path).await?, RecordDecoder::new(&app));
+    let record = read(&app, path).await?;
+    let mut decoder = RecordDecoder::new(&app);
     decoder.decode(&record).await;
     let json = record_json(&record, &decoder, range.length.unwrap_or(usize::MAX));
     Ok(send_in_parts("application/json", json.to_string().into(), permit))
@@ -199,8 +200,9 @@ pub(crate) async fn produce(
     let headers: Vec<_> =
         decoded.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
     let mut record = Record::to(&topic).headers(&headers);
-    (record.key, record.value, record.partition) =
-        (key.as_deref(), value.as_deref(), new.partition);
+    record.key = key.as_deref();
+    record.value = value.as_deref();
+    record.partition = new.partition;
     let producer = shared_producer(&app)?;
     // A missing permission can fail a producer permanently. The next record gets a new one, because
     // the user may have been granted it by then.

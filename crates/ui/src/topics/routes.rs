@@ -64,8 +64,8 @@ pub(crate) async fn list(
         .collect();
     let matching = topics.len();
     topics.retain(|topic| params.internal || !topic.info.is_internal || topic.has_problems());
-    let (hidden, problems) =
-        (matching - topics.len(), topics.iter().filter(|topic| topic.has_problems()).count());
+    let hidden = matching - topics.len();
+    let problems = topics.iter().filter(|topic| topic.has_problems()).count();
     topics.retain(|topic| !params.problems || topic.has_problems());
     let usage = app.usage.latest();
     match params.sort {
@@ -112,7 +112,8 @@ async fn refresh_figures(app: &App, topics: &[Arc<TopicInfo>]) {
 }
 
 fn row(app: &App, topic: &TopicHealth) -> Value {
-    let (name, mut row) = (&topic.info.name, topic.to_json());
+    let name = &topic.info.name;
+    let mut row = topic.to_json();
     app.topic_stats.describe(name, &mut row);
     row["size"] = app.usage.latest().disks.topic_size(name).into();
     row["largest_lag"] = app.groups.latest().largest_lags.get(name).copied().into();

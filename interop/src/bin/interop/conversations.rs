@@ -131,7 +131,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 
 fn generate(options: &Options) -> Result<Vec<Conversation>> {
     let stories = Stories::read(options.brokers, &options.family)?;
-    let (mut conversations, mut twisted) = (Vec::new(), 0);
+    let mut conversations = Vec::new();
+    let mut twisted = 0;
     for index in 0..options.count {
         let (conversation, is_twisted) =
             stories.generate(u64::from(options.seed) << 32 | u64::from(index), options.twists)?;

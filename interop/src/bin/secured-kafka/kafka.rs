@@ -117,7 +117,8 @@ pub(crate) fn delegation_token(kafka: &RealKafka) -> Result<(String, String)> {
 }
 
 fn write_certificates() -> Result<()> {
-    let (ca, other_ca) = (CertificateAuthority::new()?, CertificateAuthority::new()?);
+    let ca = CertificateAuthority::new()?;
+    let other_ca = CertificateAuthority::new()?;
     let write =
         |name, issued: IssuedCertificate| fs::write(name, issued.certificate + issued.key.expose());
     let past = SystemTime::UNIX_EPOCH..SystemTime::now() - Duration::from_secs(3600);

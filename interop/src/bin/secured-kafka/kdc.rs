@@ -11,7 +11,8 @@ use milena_interop::Program;
 /// Starts the KDC. Writes krb5.conf, the ticket cache `tickets`, and the keytabs `kafka`, `ada` and
 /// `outdated` into `folder`.
 pub(crate) fn start(folder: &Path) -> Result<Program> {
-    let (address, home) = (TcpListener::bind("127.0.0.1:0")?.local_addr()?, folder.display());
+    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let home = folder.display();
     let conf = folder.join("krb5.conf");
     fs::write(
         &conf,

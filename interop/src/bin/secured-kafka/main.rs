@@ -205,7 +205,8 @@ async fn use_cluster(config: &ClientConfig, topic: &str) -> Result<String> {
 /// Checks the error of each kind of call.
 async fn expect_refusal(config: &ClientConfig, expected: &str) -> Result<String> {
     let started = Instant::now();
-    let (admin, producer) = (Admin::new(config)?, Producer::builder(config).build()?);
+    let admin = Admin::new(config)?;
+    let producer = Producer::builder(config).build()?;
     let consumer = Consumer::builder(config).build()?;
     let (checked, listed, sent, polled) = tokio::join!(
         config.check(),

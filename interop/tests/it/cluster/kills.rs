@@ -95,7 +95,8 @@ pub(crate) type Placed = BTreeMap<(i32, i64), usize>;
 /// Checks that each number up to `NUMBERS` exists once, and that each partition has the original
 /// order.
 pub(crate) async fn read_all_numbers_once(bootstrap: &str, topic: &str) -> Result<Placed> {
-    let (mut placed, mut history) = (Placed::new(), ReadHistory::default());
+    let mut placed = Placed::new();
+    let mut history = ReadHistory::default();
     for (partition, records) in read_topic(bootstrap, topic).await? {
         for record in records {
             let number: usize =

@@ -51,7 +51,8 @@ async fn security_35_console_tools_take_the_properties_file() -> Result<()> {
         return Ok(());
     }
     let secured = SecuredCluster::start().await?;
-    let (scram, plain) = (secured.file("client.properties"), secured.file("plain.properties"));
+    let scram = secured.file("client.properties");
+    let plain = secured.file("plain.properties");
     std::fs::write(
         &plain,
         std::fs::read_to_string(&scram)?
@@ -102,10 +103,8 @@ async fn security_42_kafka_configs_manages_users() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn security_35_kcat_logs_in() -> Result<()> {
     let secured = SecuredCluster::start().await?;
-    let (ca, password) = (
-        format!("-Xssl.ca.location={}", secured.file("ca.pem")),
-        format!("-Xsasl.password={}", secured.password),
-    );
+    let ca = format!("-Xssl.ca.location={}", secured.file("ca.pem"));
+    let password = format!("-Xsasl.password={}", secured.password);
     for mechanism in MECHANISMS {
         let line = format!(
             "-b {} -t t -p 0 -m 60 -Xsecurity.protocol=SASL_SSL -Xsasl.username=client \

@@ -33,8 +33,8 @@ async fn console_consumer_continues_at_the_committed_offsets() -> Result<()> {
     let mut committed = 0;
     for line in described.lines().filter(|line| line.starts_with("java ")) {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let (current, end) =
-            (fields.get(3).context("no current offset")?, fields.get(4).context("no end")?);
+        let current = fields.get(3).context("no current offset")?;
+        let end = fields.get(4).context("no end")?;
         assert_eq!((current, fields.get(5)), (end, Some(&"0")), "{described}");
         committed += current.parse::<usize>().with_context(|| described.clone())?;
     }

@@ -30,7 +30,8 @@ async fn kcat_lists_produces_and_consumes_with_all_codecs() -> Result<()> {
         wanted += &format!("{} 9 tombstone -1 NULL {all}\n", of(1));
         wanted += &format!("{} -1 NULL 6 no key {all}\n", of(2));
         for number in 0..500 {
-            let (key, value) = (format!("k{number}"), format!("{codec} {number}"));
+            let key = format!("k{number}");
+            let value = format!("{codec} {number}");
             wanted +=
                 &format!("{} {} {key} {} {value} {all}\n", of(3 + number), key.len(), value.len());
         }

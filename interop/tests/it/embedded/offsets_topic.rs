@@ -71,8 +71,8 @@ async fn start_broker(data: &Path) -> Result<Broker> {
 /// Creates a classic group, a KIP-848 group and an empty one. The first two had the other protocol
 /// before. Returns their members.
 async fn create_groups(bootstrap: &str, prefix: &str) -> Result<Vec<GroupConsumer>> {
-    let (classic, consumer) =
-        (("session.timeout.ms", SESSION_TIMEOUT_MS), ("group.protocol", "consumer"));
+    let classic = ("session.timeout.ms", SESSION_TIMEOUT_MS);
+    let consumer = ("group.protocol", "consumer");
     produce(bootstrap, 0..30).await?;
     let join = async |name: &str, (key, value): (&str, &str)| {
         let builder =
@@ -129,7 +129,8 @@ async fn copy_topic_ids(kafka: &str, data: &Path) -> Result<()> {
 }
 
 fn swap_offsets_topic(ours: &Path, kafkas: &Path) -> Result<()> {
-    let (aside, kafkas) = (ours.join("swapped"), kafkas.join(PARTITION_FOLDER));
+    let aside = ours.join("swapped");
+    let kafkas = kafkas.join(PARTITION_FOLDER);
     let files = files(ours, PARTITION_FOLDER)?;
     let ours = files[0].parent().context("no folder")?;
     for (from, to) in [(ours, &*aside), (&kafkas, ours), (&aside, &kafkas)] {

@@ -44,7 +44,9 @@ async fn dump_log_segments_reads_segments_of_all_codecs() -> Result<()> {
             files.iter().filter(|file| file.extension().is_some_and(|found| found == extension));
         files.map(PathBuf::as_path).collect()
     };
-    let (logs, mut indexes, times) = (with("log"), with("index"), with("timeindex"));
+    let logs = with("log");
+    let mut indexes = with("index");
+    let times = with("timeindex");
     ensure!(
         logs.len() > 2 && indexes.len() == logs.len() && times.len() == logs.len(),
         "{files:?}"

@@ -203,7 +203,8 @@ async fn check_round_trip(url: &str, place: &str) -> Result<()> {
     python.write(&line_of(Format::Protobuf, &writer, &order).await?);
 
     for (record, expected) in [(avro, avro_json), (json, plain), (protobuf, protobuf_json)] {
-        let (mut printed, mut written) = (Vec::new(), Vec::new());
+        let mut printed = Vec::new();
+        let mut written = Vec::new();
         let info = JsonDecoder::new(&registry).decode(&record, Part::Value, &mut printed).await?;
         assert_eq!(serde_json::from_slice::<Value>(&printed)?, expected);
         let subject = format!("python-{}-value", record.topic);

@@ -30,8 +30,8 @@ impl KafkaTools {
         let command = "consumer.ConsoleShareConsumer --topic t --group queue --max-messages 1 \
             --formatter-property print.delivery=true";
         self.on_broker(&format!("{command} {arguments}"), &[expected])?;
-        let (admin, mut ticks) =
-            (Admin::new(&self.bootstrap)?, interval(Duration::from_millis(20)));
+        let admin = Admin::new(&self.bootstrap)?;
+        let mut ticks = interval(Duration::from_millis(20));
         let emptied = async {
             while admin.describe_share_groups(["queue"]).await?.one()?.state != GroupState::Empty {
                 ticks.tick().await;

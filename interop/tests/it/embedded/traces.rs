@@ -84,7 +84,8 @@ async fn processor_12_trace_continues_through_a_service() -> Result<()> {
     let builder = Consumer::builder(&bootstrap).set("client.id", "billing-1").group("billing");
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["orders"])?;
-    let (mut printed, is_first_call) = (None, AtomicBool::new(true));
+    let mut printed = None;
+    let is_first_call = AtomicBool::new(true);
     let shutdown = async { printed = Some(spawn_blocking(|| python.finish()).await) };
     let run = consumer.process(Order::ByKey).run_until(shutdown, async |order| {
         if is_first_call.swap(false, Ordering::Relaxed) {
@@ -97,11 +98,13 @@ async fn processor_12_trace_continues_through_a_service() -> Result<()> {
     });
     run.await?;
 
-    let (printed, spans) = (printed.context("no shutdown")???, spans_of_group("billing"));
+    let printed = printed.context("no shutdown")???;
+    let spans = spans_of_group("billing");
     let ([sent, received], [failed, handled]) = (&printed[..], &spans[..]) else {
         bail!("{printed:?} {spans:?}")
     };
-    let (trace, own) = (handled.span_context.trace_id(), handled.span_context.span_id());
+    let trace = handled.span_context.trace_id();
+    let own = handled.span_context.span_id();
     assert_eq!(*sent, format!("{trace} {} 0000000000000000", handled.parent_span_id));
     assert!(
         received.starts_with(&format!("{trace} ")) && received.ends_with(&format!(" {own}")),
@@ -152,9 +155,11 @@ async fn batches_11_each_call_has_a_span_with_links_to_its_senders() -> Result<(
     let (broker, _folder) = super::broker().await?;
     let bootstrap = broker.bootstrap();
     LazyLock::force(&SPANS);
-    let (admin, producer) = (Admin::new(&bootstrap)?, Producer::builder(&bootstrap).build()?);
+    let admin = Admin::new(&bootstrap)?;
+    let producer = Producer::builder(&bootstrap).build()?;
     let senders = [("clicks", 1_u8), ("views", 2)].map(|(topic, id)| {
-        let (trace, span) = (TraceId::from_bytes([id; 16]), SpanId::from_bytes([id; 8]));
+        let trace = TraceId::from_bytes([id; 16]);
+        let span = SpanId::from_bytes([id; 8]);
         (topic, SpanContext::new(trace, span, TraceFlags::SAMPLED, true, TraceState::NONE))
     });
     for (topic, sender) in &senders {
@@ -166,7 +171,8 @@ async fn batches_11_each_call_has_a_span_with_links_to_its_senders() -> Result<(
     let builder = Consumer::builder(&bootstrap).set("client.id", "sink-1").group("sink");
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["clicks", "views"])?;
-    let (called, current_spans) = (Notify::new(), std::cell::RefCell::new(Vec::new()));
+    let called = Notify::new();
+    let current_spans = std::cell::RefCell::new(Vec::new());
     let processor = consumer.process_batches().max_records(2).max_wait(Duration::MAX);
     let run = processor.run_until(called.notified(), async |records| {
         called.notify_one();

@@ -15,7 +15,8 @@ const RECORDS: usize = 2_000;
 #[tokio::test(flavor = "multi_thread")]
 async fn consumer_of_kafka_reads_all_codecs_of_our_producer() -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
-    let (bootstrap, topic) = (kafka.bootstrap(), "codecs-of-ours");
+    let bootstrap = kafka.bootstrap();
+    let topic = "codecs-of-ours";
     create_topic(&bootstrap, NewTopic::new(topic).partitions(1)).await?;
     for codec in CODECS {
         let builder = Producer::builder(&bootstrap).set("compression.type", codec);
@@ -39,7 +40,8 @@ async fn consumer_of_kafka_reads_all_codecs_of_our_producer() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn our_consumer_reads_all_codecs_of_kafkas_producer() -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
-    let (bootstrap, topic) = (kafka.bootstrap(), "codecs-of-theirs");
+    let bootstrap = kafka.bootstrap();
+    let topic = "codecs-of-theirs";
     create_topic(&bootstrap, NewTopic::new(topic).partitions(1)).await?;
     for codec in CODECS {
         let text: String = lines(codec).map(|line| line + "\n").collect();

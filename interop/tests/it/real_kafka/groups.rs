@@ -46,7 +46,8 @@ async fn share(topic: &str, ours: &[(&str, &str)], java_arguments: &[&str]) -> R
     }
     let mut consumer = consumer.build()?;
     consumer.subscribe([topic])?;
-    let (control, read) = (consumer.control(), Arc::new(AtomicUsize::new(0)));
+    let control = consumer.control();
+    let read = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&read);
     let reading = tokio::spawn(async move {
         while let Some(records) = consumer.poll().await? {

@@ -19,7 +19,8 @@ const TOPIC: &str = "legacy";
 #[tokio::test(flavor = "multi_thread")]
 async fn legacy_segment_is_read_from_kafka_4() -> Result<()> {
     let Some(kafka) = exclusive_cluster().await else { return Ok(()) };
-    let (bootstrap, brokers) = (kafka.bootstrap(), kafka.brokers());
+    let bootstrap = kafka.bootstrap();
+    let brokers = kafka.brokers();
     // The records are several years old.
     let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
     let topic = NewTopic::new(TOPIC).partitions(1).replication_factor(1).configs(configs);
@@ -29,7 +30,8 @@ async fn legacy_segment_is_read_from_kafka_4() -> Result<()> {
     let producer = Producer::builder(&bootstrap).build()?;
     producer.send(Record::to(TOPIC).value("replaced")).await?.await?;
     producer.close(LIMIT).await?;
-    let (leader, log) = (leader(&bootstrap, TOPIC, 0).await?, kafka.log(TOPIC, 0).await?);
+    let leader = leader(&bootstrap, TOPIC, 0).await?;
+    let log = kafka.log(TOPIC, 0).await?;
     spawn_blocking(move || {
         brokers.kill(leader)?;
         fs::write(&log, segment_of_both_formats()?)?;

@@ -14,7 +14,8 @@ type ByKey = BTreeMap<String, Vec<String>>;
 #[tokio::test(flavor = "multi_thread")]
 async fn produced_file_is_consumed_by_us_and_by_kafka() -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
-    let (bootstrap, file) = (kafka.bootstrap(), earthquakes());
+    let bootstrap = kafka.bootstrap();
+    let file = earthquakes();
     tools::create_topic(&bootstrap, "quakes", 6, 3)?;
     let path = file.to_str().context("the path is not UTF-8")?;
     let produce = ["-b", &bootstrap, "produce", "-t", "quakes", "--json-key", "net", path];

@@ -17,7 +17,8 @@ use crate::support::{CODECS, LIMIT, create_topic, read_topic};
 async fn clients_work_with_an_older_kafka() -> Result<()> {
     let version = std::env::var("MILENA_KAFKA_VERSION").unwrap_or_else(|_| "3.9.1".to_owned());
     let Some(kafka) = RealKafka::builder().version(&version).start_or_skip() else { return Ok(()) };
-    let (bootstrap, topic) = (kafka.bootstrap(), "older");
+    let bootstrap = kafka.bootstrap();
+    let topic = "older";
     create_topic(&bootstrap, NewTopic::new(topic).partitions(1)).await?;
     let mut wanted = Vec::new();
     for codec in CODECS {

@@ -33,7 +33,8 @@ const EVERYTHING: [&str; 12] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn headers_nulls_and_timestamps_do_not_change() -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
-    let (bootstrap, topic) = (kafka.bootstrap(), "records");
+    let bootstrap = kafka.bootstrap();
+    let topic = "records";
     // With a limited retention, Kafka could delete these old records.
     let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
     create_topic(&bootstrap, NewTopic::new(topic).partitions(1).configs(configs)).await?;
@@ -75,7 +76,8 @@ async fn headers_nulls_and_timestamps_do_not_change() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn field_24_log_append_time_is_the_time_of_the_broker() -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
-    let (bootstrap, topic) = (kafka.bootstrap(), "append-time");
+    let bootstrap = kafka.bootstrap();
+    let topic = "append-time";
     let configs = vec![("message.timestamp.type".to_owned(), "LogAppendTime".to_owned())];
     create_topic(&bootstrap, NewTopic::new(topic).partitions(1).configs(configs)).await?;
     let before = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;

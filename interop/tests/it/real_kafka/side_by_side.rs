@@ -53,7 +53,8 @@ async fn admin_42_kafkas_tools_print_the_same_on_both() -> Result<()> {
     let Some(kafka) = exclusive_cluster().await.filter(|kafka| !kafka.is_too_old_for("4.4")) else {
         return Ok(());
     };
-    let (embedded, folder) = (embedded().await?, tempfile::tempdir()?);
+    let embedded = embedded().await?;
+    let folder = tempfile::tempdir()?;
     let runner = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/Transcript.java"));
     let transcript = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/real_kafka/tools.txt");
     let arguments = [
@@ -80,7 +81,8 @@ async fn admin_42_admin_calls_return_the_same_on_both() -> Result<()> {
     };
     let embedded = embedded().await?;
     for bootstrap in [kafka.bootstrap(), embedded.bootstrap()] {
-        let (admin, at) = (Admin::new(&bootstrap)?, TopicPartition::new("calls", 0));
+        let admin = Admin::new(&bootstrap)?;
+        let at = TopicPartition::new("calls", 0);
         controllers(&admin).await?;
         let id = admin
             .create_topic(NewTopic::new("calls").assignments(vec![vec![1, 2]]))
@@ -257,10 +259,8 @@ async fn replicas(admin: &Admin, at: &TopicPartition) -> Result<()> {
         Ok(admin.describe_topics(["calls"]).await?.one()?.partitions[0].leader == Some(3))
     })
     .await?;
-    let (replica, path) = (
-        TopicPartitionReplica::new(at.clone(), 3),
-        admin.describe_log_dirs([3]).await?.one()?.remove(0).path,
-    );
+    let replica = TopicPartitionReplica::new(at.clone(), 3);
+    let path = admin.describe_log_dirs([3]).await?.one()?.remove(0).path;
     assert!(admin.describe_replica_log_dirs([replica.clone()]).await?.one()?[&path].size > 0);
     admin.alter_replica_log_dirs([(replica.clone(), path)]).await?.one()?;
     assert_eq!(
@@ -302,7 +302,8 @@ async fn kafka_changes_the_offsets_of_a_share_group() -> Result<()> {
     let Some(kafka) = cluster().await.filter(|kafka| !kafka.is_too_old_for("4.2")) else {
         return Ok(());
     };
-    let (admin, at) = (Admin::new(kafka.bootstrap())?, TopicPartition::new("queue", 0));
+    let admin = Admin::new(kafka.bootstrap())?;
+    let at = TopicPartition::new("queue", 0);
     admin.create_topic(NewTopic::new("queue").partitions(1)).wait_for_leaders().await?;
     let start = async || {
         admin

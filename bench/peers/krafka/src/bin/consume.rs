@@ -57,20 +57,23 @@ async fn main() {
         .build()
         .await
         .unwrap();
-    let (t, c0) = (Instant::now(), cpu_and_memory().0);
+    let t = Instant::now();
+    let c0 = cpu_and_memory().0;
     if args.group.is_some() {
         consumer.subscribe([args.topic.as_str()]).await.unwrap();
     } else {
         consumer.assign(&args.topic, (0..args.partitions).collect::<Vec<_>>()).await.unwrap();
     }
-    let (mut n, mut bytes) = (0u64, 0u64);
+    let mut n = 0u64;
+    let mut bytes = 0u64;
     while n < args.records {
         for r in consumer.poll(Duration::from_millis(100)).await.unwrap() {
             n += 1;
             bytes += r.value.as_ref().map_or(0, |v| v.len()) as u64;
         }
     }
-    let (w, (c1, rss)) = (t.elapsed().as_secs_f64(), cpu_and_memory());
+    let w = t.elapsed().as_secs_f64();
+    let (c1, rss) = cpu_and_memory();
     println!(
         "{{\"client\":\"krafka\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",
         n as f64 / w,

@@ -51,7 +51,8 @@ fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
     for p in 0..args.partitions {
         assignment.add_partition_offset(&args.topic, p, Offset::Beginning).unwrap();
     }
-    let (mut n, mut bytes) = (0u64, 0u64);
+    let mut n = 0u64;
+    let mut bytes = 0u64;
     if args.mode == "poll" {
         let consumer: BaseConsumer = c.create().unwrap();
         if args.group.is_some() {
@@ -116,9 +117,11 @@ fn main() {
     if args.check_crcs {
         c.set("check.crcs", "true");
     }
-    let (t, c0) = (Instant::now(), cpu_and_memory().0);
+    let t = Instant::now();
+    let c0 = cpu_and_memory().0;
     let (n, bytes) = read(&args, &c);
-    let (w, (c1, rss)) = (t.elapsed().as_secs_f64(), cpu_and_memory());
+    let w = t.elapsed().as_secs_f64();
+    let (c1, rss) = cpu_and_memory();
     println!(
         "{{\"client\":\"librdkafka-{}\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",
         args.mode,

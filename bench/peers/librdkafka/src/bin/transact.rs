@@ -20,7 +20,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .create()?;
     producer.init_transactions(Duration::from_secs(60))?;
     producer.client().fetch_metadata(Some(&args[2]), Duration::from_secs(60))?;
-    let (started, mut lines) = (Instant::now(), String::new());
+    let started = Instant::now();
+    let mut lines = String::new();
     while started.elapsed().as_secs() < args[3].parse()? {
         producer.begin_transaction()?;
         for number in 0..1_000 {

@@ -93,7 +93,8 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
             continue;
         };
         let (summary, rate) = clients.entry(client).or_insert_with(|| {
-            let (name, steps) = (facts.name(client), vec![0; step_of(journal.now) + 1]);
+            let name = facts.name(client);
+            let steps = vec![0; step_of(journal.now) + 1];
             let rate = ClientRate {
                 client: name.clone(),
                 records_written: steps.clone(),

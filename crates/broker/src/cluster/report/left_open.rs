@@ -39,8 +39,8 @@ pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
                 facts.journal.clients.get(client.0).is_some_and(|client| client.has_ended);
             if end.saturating_sub(since) >= MIN_BLOCK || (is_open && has_ended) {
                 let (longest, is_any_open, places) = found.entry(client).or_default();
-                (*longest, *is_any_open) =
-                    ((*longest).max(end.saturating_sub(first.at)), *is_any_open || is_open);
+                *longest = (*longest).max(end.saturating_sub(first.at));
+                *is_any_open = *is_any_open || is_open;
                 let place = facts.place(
                     *partition,
                     Some(txn.offsets.start..txn.offsets.start + 1),
@@ -51,7 +51,9 @@ pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
         }
     }
     let findings = found.into_iter().map(|(client, (longest, is_open, places))| {
-        let (name, time, named) = (facts.name(client), seconds(longest), name_places(&places));
+        let name = facts.name(client);
+        let time = seconds(longest);
+        let named = name_places(&places);
         let summary = match is_open {
             true => format!("{name} left a transaction open, for {time} so far: {named}."),
             false => {
@@ -123,7 +125,8 @@ pub(super) fn members(facts: &ReportInput) -> Vec<Finding> {
         .map(|member| ((member.client, &member.group), member))
         .collect();
     let findings = found.values().map(|member| {
-        let (name, timeout) = (facts.name(member.client), member.session_timeout_ms);
+        let name = facts.name(member.client);
+        let timeout = member.session_timeout_ms;
         let summary = format!("{name} ended without leaving group {}.", member.group);
         let time = timeout.map_or_else(String::new, |timeout| format!(" of {}", seconds(timeout)));
         Finding::new(FindingKind::LeftOpen, Some(name), timeout.unwrap_or(0), summary)

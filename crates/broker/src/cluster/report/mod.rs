@@ -100,9 +100,10 @@ impl ReportRequest<'_> {
         });
         let with_retries: BTreeSet<Uuid> = unacknowledged.collect();
         let scenarios = cluster.plays.played.lock().clone();
-        let (mut facts, mut gaps) =
-            (ReportInput { journal, scenarios, expected, ..ReportInput::default() }, Vec::new());
-        let (state, mut has_waited) = (cluster.registry.cluster_state(), false);
+        let mut facts = ReportInput { journal, scenarios, expected, ..ReportInput::default() };
+        let mut gaps = Vec::new();
+        let state = cluster.registry.cluster_state();
+        let mut has_waited = false;
         for (name, topic) in state.topics.iter().filter(|(name, _)| !is_internal_topic(name)) {
             let has_keys =
                 facts.expected.keys.iter().any(|(input, output)| name == input || name == output);

@@ -57,8 +57,10 @@ pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
         }
     }
     let findings = found.into_iter().map(|((group, client, is_reset), (count, places))| {
-        let (name, places) = (facts.name(client), join_places(places));
-        let (records, named) = (count_of(count, "record"), name_places(&places));
+        let name = facts.name(client);
+        let places = join_places(places);
+        let records = count_of(count, "record");
+        let named = name_places(&places);
         let summary = format!("{name} skipped {records} that no client was sent: {named}.");
         let finding = Finding::new(FindingKind::Skipped, Some(name), count, summary).at(places);
         if is_reset {
@@ -150,7 +152,8 @@ fn unsent(offsets: Range<i64>, fetches: &Fetches<'_>) -> Vec<Range<i64>> {
         .collect();
     sent.push((offsets.end, offsets.end));
     sent.sort_unstable();
-    let (mut next, mut parts) = (offsets.start, Vec::new());
+    let mut next = offsets.start;
+    let mut parts = Vec::new();
     for (from, to) in sent {
         if next < from.min(offsets.end) {
             parts.push(next..from.min(offsets.end));
@@ -169,7 +172,8 @@ fn key_places<'a>(
     is_input: bool,
     gaps: &mut Vec<String>,
 ) -> KeyPlaces<'a> {
-    let (mut places, mut without_key) = (KeyPlaces::new(), 0);
+    let mut places = KeyPlaces::new();
+    let mut without_key = 0;
     for (partition, log) in facts.logs.iter().filter(|(_, log)| log.topic == topic) {
         if log.offsets.start > 0 {
             gaps.push(format!(
@@ -203,8 +207,8 @@ pub(super) fn compare_keys(
     earlier: &[Finding],
     gaps: &mut Vec<String>,
 ) -> Vec<Finding> {
-    let (inputs, outputs) =
-        (key_places(facts, input, true, gaps), key_places(facts, output, false, gaps));
+    let inputs = key_places(facts, input, true, gaps);
+    let outputs = key_places(facts, output, false, gaps);
     let is_in =
         |partition, topic: &str| facts.logs.get(partition).is_some_and(|log| log.topic == topic);
     let writer = facts
@@ -242,7 +246,8 @@ pub(super) fn compare_keys(
         .filter_map(|(_, at)| at.first().copied())
         .collect();
     if !missing.is_empty() {
-        let (count, places) = (missing.len() as u64, to_places(&missing));
+        let count = missing.len() as u64;
+        let places = to_places(&missing);
         let summary = format!(
             "{} of {input} never reached {output}: {}.",
             count_of(count, "key"),
@@ -280,7 +285,8 @@ pub(super) fn compare_keys(
         outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
     let extra: Vec<_> = extra.collect();
     if extra.len() as u64 > explained(FindingKind::Duplicated, output) {
-        let (count, places) = (extra.len() as u64, to_places(&extra));
+        let count = extra.len() as u64;
+        let places = to_places(&extra);
         let records = count_of(count, "record");
         let summary = format!(
             "{output} has {records} more than {input} has with the same keys: {}.",

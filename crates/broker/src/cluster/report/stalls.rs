@@ -97,7 +97,8 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
     for &pause in &pauses {
         let (samples, longest) = usual.entry((pause.client, pause.measure)).or_default();
         if !pause.overlaps_fault(facts) {
-            (*samples, *longest) = (*samples + 1, (*longest).max(pause.length()));
+            *samples = *samples + 1;
+            *longest = (*longest).max(pause.length());
             continue;
         }
         let is_long =
@@ -164,7 +165,8 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
         let mut end = pause.at.min(start.saturating_add(time_for(pause.previous_offsets)));
         // Such a program is no longer busy when its output ends.
         if writes_each_record {
-            let (mut last, gap) = (start, MIN_STALL.max(time_for(1)));
+            let mut last = start;
+            let gap = MIN_STALL.max(time_for(1));
             for &at in &writes[writes.partition_point(|at| *at <= start)..] {
                 if last >= end || at - last >= gap {
                     break;
@@ -323,8 +325,10 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
         ..facts.place(stall.pause.partition, None, Some(stall.pause.at))
     };
     let (stall, others) = worst.split_first()?;
-    let (pause, name, time, place) =
-        (stall.pause, facts.name(stall.pause.client), seconds(stall.length()), to_place(stall));
+    let pause = stall.pause;
+    let name = facts.name(stall.pause.client);
+    let time = seconds(stall.length());
+    let place = to_place(stall);
     let after = if has_moved(facts, &pause) {
         "after it had a new leader"
     } else {

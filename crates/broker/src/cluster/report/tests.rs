@@ -77,7 +77,8 @@ impl History {
         keys: &str,
         change: impl FnOnce(&mut SeenAppend),
     ) -> &mut Self {
-        let (epoch, now) = (self.0.journal.leaders.len() as i32, self.0.journal.now as i64 + 10);
+        let epoch = self.0.journal.leaders.len() as i32;
+        let now = self.0.journal.now as i64 + 10;
         let log = self.log(partition);
         let offsets = log.offsets.end..log.offsets.end + keys.len() as i64;
         let mut append = SeenAppend {
@@ -143,7 +144,8 @@ impl History {
     ) -> &mut Self {
         self.append(OUT, "a", |append| {
             append.response = SeenResponse { status, connection, ..append.response };
-            (append.producer_id, append.created_at_unix_ms) = (producer_id, 1);
+            append.producer_id = producer_id;
+            append.created_at_unix_ms = 1;
         })
     }
 
@@ -243,7 +245,8 @@ impl History {
 
     fn member(&mut self, must_leave: bool) -> &mut Self {
         let seen_at = self.feed("a").fetch(0..1).0.journal.now;
-        let (group, session_timeout_ms) = ("g".to_owned(), Some(45_000));
+        let group = "g".to_owned();
+        let session_timeout_ms = Some(45_000);
         self.0.journal.members.push(SeenMember {
             group,
             client: BILLING,
@@ -257,8 +260,8 @@ impl History {
     }
 
     fn end(&mut self) -> &mut Self {
-        (self.0.journal.clients[0].is_connected, self.0.journal.clients[0].has_ended) =
-            (false, true);
+        self.0.journal.clients[0].is_connected = false;
+        self.0.journal.clients[0].has_ended = true;
         self
     }
 
@@ -414,7 +417,8 @@ fn check_05_skipped_counts_data_that_no_client_got() {
 
 #[test]
 fn check_06_missing_keys_name_their_cause() {
-    let (mut reset, mut open) = (History::new(), History::new());
+    let mut reset = History::new();
+    let mut open = History::new();
     reset.expect_keys().fetch(0..0).feed("abc").look_up().fetch(3..3);
     open.expect_keys().feed("a").fetch(0..1).begin(OUT, "a").commit(1);
     for (history, text) in

@@ -66,7 +66,8 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
 }
 
 fn describe_loss(facts: &ReportInput, client: ClientIndex, acks: i16, loss: Loss) -> Finding {
-    let (name, places) = (facts.name(client), join_places(loss.places));
+    let name = facts.name(client);
+    let places = join_places(loss.places);
     let records = count_of(loss.records, if acks == 0 { "record" } else { "acknowledged record" });
     let summary = format!("{name} lost {records}: {}.", name_places(&places));
     let finding = Finding::new(FindingKind::Lost, Some(name), loss.records, summary).at(places);
@@ -142,7 +143,9 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
         }
     }
     let findings = repeated.into_iter().map(|((client, is_idempotent), places)| {
-        let (name, count, places) = (facts.name(client), places.len() as u64, join_places(places));
+        let name = facts.name(client);
+        let count = places.len() as u64;
+        let places = join_places(places);
         let summary =
             format!("{name} wrote {} twice: {}.", count_of(count, "record"), name_places(&places));
         let finding = Finding::new(FindingKind::Duplicated, Some(name), count, summary).at(places);
@@ -187,7 +190,8 @@ fn can_repeat(copy: &SeenAppend, original: &SeenAppend) -> bool {
     // The retry of an idempotent producer has the same sequence number, and is not appended.
     let producer = |append: &SeenAppend| (append.producer_id, append.producer_epoch);
     let is_next_sequence = copy.producer_id >= 0 && producer(copy) == producer(original);
-    let (first, second) = (original.response, copy.response);
+    let first = original.response;
+    let second = copy.response;
     let is_after_error = first.status == ResponseStatus::Failed && second.number > first.number;
     !is_next_sequence && (first.connection != second.connection || is_after_error)
 }

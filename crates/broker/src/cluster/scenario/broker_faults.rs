@@ -86,7 +86,8 @@ impl ScenarioRunner<'_> {
         let mut work = self.wait_for_work("wrote to", is_write).await?;
         work.retain(is_write);
         let (leader, touched) = self.choose_leader(&work)?;
-        let (held, held_at) = (self.hold_replication(leader, &work), self.now());
+        let held = self.hold_replication(leader, &work);
+        let held_at = self.now();
         let is_hurt =
             |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
         // The first write may be the marker of a transaction. The client then waits for it, and
@@ -130,7 +131,8 @@ impl ScenarioRunner<'_> {
                     .map(|number| (topic.clone(), number))
             })
             .collect();
-        let (intercepts, brokers) = (Arc::clone(&self.cluster.intercepts), vec![leader]);
+        let intercepts = Arc::clone(&self.cluster.intercepts);
+        let brokers = vec![leader];
         let set = move |broker| {
             for (topic, number) in &partitions {
                 intercepts
@@ -177,7 +179,8 @@ impl ScenarioRunner<'_> {
 
     pub(super) async fn rolling_restart(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
-        let (mut brokers, began_at) = (self.cluster.running(), self.now());
+        let mut brokers = self.cluster.running();
+        let began_at = self.now();
         brokers.shuffle(&mut self.random);
         let mut since = began_at;
         for id in brokers {
@@ -212,15 +215,15 @@ impl ScenarioRunner<'_> {
                 for partition in &mut topic.partitions {
                     let name = topic.name.as_deref().unwrap_or_default();
                     if let Some(old) = frozen.partition(name, partition.partition_index) {
-                        (partition.leader_id, partition.leader_epoch) =
-                            (old.leader, old.leader_epoch);
+                        partition.leader_id = old.leader;
+                        partition.leader_epoch = old.leader_epoch;
                         partition.isr_nodes.clone_from(&old.isr);
                     }
                 }
             }
         });
-        let (what, intercept) =
-            (format!("stale metadata on {stale}"), Intercept::on(ApiKey::Metadata).broker(stale));
+        let what = format!("stale metadata on {stale}");
+        let intercept = Intercept::on(ApiKey::Metadata).broker(stale);
         let fault = self.cluster.intercept_as(what, FaultScope::Nothing, intercept, freeze)?;
         let since = self.stop(leader).await?;
         self.restore().await?;

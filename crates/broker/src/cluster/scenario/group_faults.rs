@@ -76,7 +76,8 @@ impl ScenarioRunner<'_> {
     /// Returns a group with members that have partitions. Prefers one that reads the scenario's
     /// topic.
     async fn choose_group(&mut self) -> Result<String, EarlyEnd> {
-        let (mut groups, until) = (Vec::new(), Instant::now() + self.request_timeout());
+        let mut groups = Vec::new();
+        let until = Instant::now() + self.request_timeout();
         loop {
             let mut has_members = false;
             for id in self.cluster.groups().await? {
@@ -168,8 +169,8 @@ mod tests {
 
     #[test]
     fn check_01_crash_waits_for_a_commit_outside_the_transaction() {
-        let (group, other) =
-            (CoordinatorKey::Group("g".into()), CoordinatorKey::Group("other".into()));
+        let group = CoordinatorKey::Group("g".into());
+        let other = CoordinatorKey::Group("other".into());
         let transaction = CoordinatorKey::Transaction("t".to_owned());
         for (new, usual, expected) in [
             (&group, &transaction, true),

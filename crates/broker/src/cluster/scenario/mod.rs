@@ -84,7 +84,8 @@ impl EmbeddedCluster {
     /// ```
     pub fn play<'t>(&self, scenario: Scenario, topic: impl Into<Option<&'t str>>) -> Play<'_> {
         self.start_journal();
-        let (topic, seed) = (topic.into().map(str::to_owned), rand::random::<u32>().into());
+        let topic = topic.into().map(str::to_owned);
+        let seed = rand::random::<u32>().into();
         Play {
             cluster: self,
             scenario,
@@ -134,7 +135,8 @@ impl<'a> Play<'a> {
         let Self { cluster, scenario, topic, seed, timeout, hold, program } = self;
         let _turn = cluster.plays.turn.lock().await;
         tracing::info!(seed, "scenario {scenario} begins");
-        let (random, began_at) = (StdRng::seed_from_u64(seed), cluster.journal.now());
+        let random = StdRng::seed_from_u64(seed);
+        let began_at = cluster.journal.now();
         let mut runner = ScenarioRunner {
             cluster,
             topic,

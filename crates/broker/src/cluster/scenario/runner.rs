@@ -417,8 +417,8 @@ mod tests {
 
     #[test]
     fn check_07_rare_writer_beside_a_reader_is_not_stuck() {
-        let (writer, reading) =
-            (Work { role: ClientRole::Writer, ..reader() }, Work { last_at: 9_000, ..reader() });
+        let writer = Work { role: ClientRole::Writer, ..reader() };
+        let reading = Work { last_at: 9_000, ..reader() };
         for (name, idle, other, expected) in [
             ("one dead letter", writer, reading, true),
             ("steady writer", Work { count: STEADY_COUNT, ..writer }, reading, false),

@@ -81,7 +81,8 @@ impl EmbeddedCluster {
     /// Returns what the clients have done since the [journal started](Self::start_journal).
     #[doc(hidden)]
     pub fn traffic(&self) -> ClientTraffic {
-        let (status, state) = (self.journal.status(), self.registry.cluster_state());
+        let status = self.journal.status();
+        let state = self.registry.cluster_state();
         let mut traffic = ClientTraffic {
             is_connected: status.clients.iter().any(|client| client.is_connected),
             client_ids: status.clients.iter().map(|client| client.name.id.clone()).collect(),

@@ -26,8 +26,8 @@ async fn filled(min_isr: &str) -> (TempDir, EmbeddedCluster) {
     let configs = [("min.insync.replicas", min_isr), ("segment.bytes", "1048576")];
     cluster.create_topic_with("t", 1, 3, &configs).await.unwrap();
     assert_eq!((cluster.controller(), cluster.leader("t", 0)), (Some(1), Some(1)));
-    let (topic, address) =
-        (cluster.registry.cluster_state().topics["t"].id, cluster.brokers.lock()[&1].address());
+    let topic = cluster.registry.cluster_state().topics["t"].id;
+    let address = cluster.brokers.lock()[&1].address();
     let mut connection = connect(address).await.unwrap();
     for _ in 0..RECORDS {
         let request = produce_request(topic, 0, record(&VALUE, Seal::default()), -1);

@@ -138,7 +138,8 @@ async fn kill_in_a_black_hole_closes_no_connections() {
     let cluster = three_brokers().await;
     let mut client = TcpStream::connect(address(&cluster, 2)).await.unwrap();
     let context = Arc::downgrade(cluster.brokers.lock()[&2].context());
-    let (hole, second) = (cluster.black_hole(2).unwrap(), cluster.black_hole(2).unwrap());
+    let hole = cluster.black_hole(2).unwrap();
+    let second = cluster.black_hole(2).unwrap();
     cluster.kill(2).unwrap();
     cluster
         .wait("the end of the broker's last task", |_| context.strong_count() == 0)
@@ -323,7 +324,8 @@ async fn delays_add_up_and_throttle_limits_throughput() {
     let slow = cluster.leader("orders", 0).unwrap();
     let mut client = connect(address(&cluster, slow)).await;
     let part = Duration::from_millis(60);
-    let (first, second) = (cluster.delay(slow, part).unwrap(), cluster.delay(slow, part).unwrap());
+    let first = cluster.delay(slow, part).unwrap();
+    let second = cluster.delay(slow, part).unwrap();
     let ask = ApiVersionsRequest::default();
     let started = Instant::now();
     client.call(0, &ask).await.unwrap();
@@ -357,7 +359,8 @@ async fn full_disk_moves_all_leaderships() {
     let mut client = connect(address(&cluster, full)).await;
     let request = produce_request(&cluster, 0, 10);
     assert_eq!(produce(&mut client, &request).await, ErrorCode::NONE);
-    let (first, second) = (cluster.disk_full(full).unwrap(), cluster.disk_full(full).unwrap());
+    let first = cluster.disk_full(full).unwrap();
+    let second = cluster.disk_full(full).unwrap();
     assert_eq!(produce(&mut client, &request).await, ErrorCode::KAFKA_STORAGE_ERROR);
     let moved = |cluster: &EmbeddedCluster| {
         cluster.leader("orders", 0).is_some_and(|leader| leader != full)
@@ -482,8 +485,8 @@ async fn clock_skew_changes_log_append_time() {
     };
     let hour = 3_600_000;
     let before = append_time().await;
-    let (first, second) =
-        (cluster.clock_skew(1, 3 * hour).unwrap(), cluster.clock_skew(1, -hour).unwrap());
+    let first = cluster.clock_skew(1, 3 * hour).unwrap();
+    let second = cluster.clock_skew(1, -hour).unwrap();
     assert!(append_time().await >= before + 2 * hour);
     drop(first);
     assert!(append_time().await < before);
@@ -495,8 +498,8 @@ async fn clock_skew_changes_log_append_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_fault_guards_do_not_end_later_faults() {
     let cluster = EmbeddedCluster::builder().brokers(2).start().await.unwrap();
-    let (healed, late) =
-        (cluster.black_hole(1).unwrap(), cluster.delay(2, Duration::from_secs(9)).unwrap());
+    let healed = cluster.black_hole(1).unwrap();
+    let late = cluster.delay(2, Duration::from_secs(9)).unwrap();
     cluster.heal(1).unwrap();
     let second = cluster.black_hole(1).unwrap();
     drop(healed);

@@ -100,7 +100,8 @@ async fn restarted_broker_has_the_same_ports() {
         let broker = &cluster.brokers.lock()[&2];
         ["PLAINTEXT", "INTERNAL"].map(|name| broker.listener_address(name).unwrap())
     };
-    let (before, bootstrap) = (addresses(&cluster), cluster.bootstrap());
+    let before = addresses(&cluster);
+    let bootstrap = cluster.bootstrap();
     assert_eq!(bootstrap.split(',').count(), 2);
     assert!(matches!(cluster.restart(2).await, Err(ClusterError::StillRunning(2))));
     cluster.kill(2).unwrap();
@@ -286,7 +287,8 @@ fn poll_without_tokio<F: Future>(work: F) -> F::Output {
             self.0.unpark();
         }
     }
-    let (waker, mut work) = (Arc::new(Unpark(std::thread::current())).into(), Box::pin(work));
+    let waker = Arc::new(Unpark(std::thread::current())).into();
+    let mut work = Box::pin(work);
     loop {
         match work.as_mut().poll(&mut std::task::Context::from_waker(&waker)) {
             std::task::Poll::Ready(output) => return output,

@@ -37,7 +37,8 @@ async fn send(cluster: &EmbeddedCluster, topic: &str, value: &str, acks: i16) ->
 async fn play(cluster: &EmbeddedCluster, scenario: Scenario, acks: i16) -> Vec<String> {
     let is_over = AtomicBool::new(false);
     let producer = async {
-        let (mut acknowledged, mut pace) = (Vec::new(), interval(Duration::from_millis(40)));
+        let mut acknowledged = Vec::new();
+        let mut pace = interval(Duration::from_millis(40));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let value = acknowledged.len().to_string();

@@ -97,7 +97,8 @@ impl ControllerChannelManager {
                 continue;
             };
             let (queue, inbox) = unbounded_channel();
-            let (events, broker_epoch) = (Weak::clone(&self.events), broker.epoch);
+            let events = Weak::clone(&self.events);
+            let broker_epoch = broker.epoch;
             let connector = self.connector.clone();
             let task =
                 RequestSendTask { events, connector, broker: *id, endpoint, connection: None };

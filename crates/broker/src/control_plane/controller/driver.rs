@@ -180,7 +180,8 @@ impl Controller {
             if let Some(channels) = &mut controller.channels {
                 channels.brokers_changed(&view.brokers);
             }
-            let (info, brokers) = (controller.info, &view.brokers);
+            let info = controller.info;
+            let brokers = &view.brokers;
             if let Err(error) = self.transaction(active, |engine| engine.handle_brokers(brokers)) {
                 tracing::error!(%error, "the controller cannot save the list of live brokers: it resigns");
                 self.resign_if_active(info);

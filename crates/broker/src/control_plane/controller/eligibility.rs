@@ -46,8 +46,8 @@ impl ControllerEngine {
         partition: &PartitionRegistration,
         isr: &[i32],
     ) -> Option<Election> {
-        let (replicas, is_eligible) =
-            (&partition.replicas, |id| self.is_eligible(id, topic, number));
+        let replicas = &partition.replicas;
+        let is_eligible = |id| self.is_eligible(id, topic, number);
         if kind == ElectionKind::Preferred {
             return elect(kind, replicas, isr, is_eligible);
         }
@@ -128,7 +128,8 @@ impl ControllerEngine {
         let may_commit =
             next.isr.len() >= effective_min_isr(self.min_insync_replicas(topic), &next.replicas);
         if next.leader != NO_LEADER && (may_commit || !was_complete(&next.leader)) {
-            (next.elr, next.last_known_elr) = (Vec::new(), Vec::new());
+            next.elr = Vec::new();
+            next.last_known_elr = Vec::new();
             return;
         }
         let outside_isr = next.replicas.iter().copied().filter(|id| !next.isr.contains(id));
@@ -214,7 +215,8 @@ fn longest<'a>(
 /// Without proof, the answer is no, and the baseline leads, as it would in Kafka. A wrong yes is
 /// far worse: it replaces committed records even if the baseline has lost nothing.
 fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
-    let (end, last_epoch) = (base.end_offset, epoch_before(base, base.end_offset));
+    let end = base.end_offset;
+    let last_epoch = epoch_before(base, base.end_offset);
     // A follower that fetched compacted records may have other start offsets for their epochs.
     let has_committed_more =
         log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;

@@ -92,8 +92,8 @@ impl ControllerEngine {
         }
         let added = target.iter().copied().filter(|id| !original.contains(id));
         let removed = original.iter().copied().filter(|id| !target.contains(id));
-        let (adding_replicas, removing_replicas): (Vec<i32>, Vec<i32>) =
-            (added.collect(), removed.collect());
+        let adding_replicas: Vec<i32> = added.collect();
+        let removing_replicas: Vec<i32> = removed.collect();
         let mut replicas = target.clone();
         replicas.extend(&removing_replicas);
         let dropped: Vec<i32> =

@@ -43,7 +43,8 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
     fn changed<T: PartialEq + Clone>(old: &T, new: &T) -> Option<T> {
         (old != new).then(|| new.clone())
     }
-    let (before, after) = (&old.cluster, &new.cluster);
+    let before = &old.cluster;
+    let after = &new.cluster;
     let counters = [
         changed(&old.next_broker_epoch, &new.next_broker_epoch).map(ClusterChange::NextBrokerEpoch),
         changed(&old.next_producer_id, &new.next_producer_id).map(ClusterChange::NextProducerId),
@@ -60,7 +61,9 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
     }
     for resource in new.settings.changed_since(&old.settings) {
         for (name, value) in changed_entries(old.settings.of(resource), new.settings.of(resource)) {
-            let (resource, name, value) = (resource.clone(), name.clone(), value.cloned());
+            let resource = resource.clone();
+            let name = name.clone();
+            let value = value.cloned();
             changes.push(ClusterChange::Setting { resource, name, value });
         }
     }

@@ -114,8 +114,10 @@ impl ClusterRegistry {
         let configs = SharedConfigs::default();
         configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
         let engine = Mutex::new(RegistryEngine::new(config, state));
-        let (view, config_listeners) = (watch::Sender::default(), Mutex::default());
-        let (started, last_heartbeat_at) = (Instant::now(), Mutex::default());
+        let view = watch::Sender::default();
+        let config_listeners = Mutex::default();
+        let started = Instant::now();
+        let last_heartbeat_at = Mutex::default();
         Ok(Self {
             engine,
             configs,

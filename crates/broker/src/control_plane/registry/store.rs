@@ -89,7 +89,8 @@ fn first_broker_epoch() -> i64 {
 impl RegistryStore {
     /// Creates a store with the file `name` in `data_dir`.
     pub(crate) fn new(fs: SharedFileSystem, data_dir: &Path, name: &str) -> Self {
-        let (path, copy) = (data_dir.join(name), data_dir.join(format!("{name}{COPY_SUFFIX}")));
+        let path = data_dir.join(name);
+        let copy = data_dir.join(format!("{name}{COPY_SUFFIX}"));
         let log = path.with_extension("log");
         Self { reserve: DiskReserve::new(fs.clone(), data_dir), fs, path, copy, log, tail: None }
     }
@@ -137,7 +138,8 @@ impl RegistryStore {
         let Some(Ok(parsed)) = self.read(&self.copy)?.as_deref().map(parse) else {
             return Err(self.corrupt(&self.path, &error.to_string()));
         };
-        let (path, copy) = (self.path.display(), self.copy.display());
+        let path = self.path.display();
+        let copy = self.copy.display();
         tracing::warn!(%path, %error, "the file is corrupt: using its copy {copy}");
         Ok(parsed)
     }
@@ -267,7 +269,9 @@ fn parse(content: &[u8]) -> Result<(RegistryState, u32), Unreadable> {
     let older = read.state.get("next_producer_id").and_then(serde_json::Value::as_i64);
     let next_producer_id = read.next_producer_id.or(older).unwrap_or(0);
     let cluster: ClusterState = serde_json::from_value(read.state)?;
-    let (version, cluster, settings) = (read.state_version, Arc::new(cluster), read.settings);
+    let version = read.state_version;
+    let cluster = Arc::new(cluster);
+    let settings = read.settings;
     Ok((
         RegistryState { version, next_broker_epoch, next_producer_id, cluster, settings },
         read.version,

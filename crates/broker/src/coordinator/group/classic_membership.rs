@@ -38,7 +38,8 @@ pub(super) fn check_join(
         // The next cleanup removes groups without offsets and members, and makes room.
         ErrorCode::GROUP_MAX_SIZE_REACHED
     } else if held_bytes(join) > MAX_MEMBER_BYTES {
-        let (group, bytes) = (&join.group_id, held_bytes(join));
+        let group = &join.group_id;
+        let bytes = held_bytes(join);
         tracing::debug!(
             group,
             bytes,
@@ -63,7 +64,9 @@ pub(super) fn join(
     join: JoinGroup,
     new_id: String,
 ) {
-    let (config, now, group_id) = (&context.config.broker, context.now, join.group_id.clone());
+    let config = &context.config.broker;
+    let now = context.now;
+    let group_id = join.group_id.clone();
     let is_stored =
         context.state.groups.get(&group_id).is_some_and(|group| group.consumer.is_none());
     if !join.member_id.is_empty()
@@ -72,7 +75,8 @@ pub(super) fn join(
     {
         return context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
     }
-    let (group, instance_id) = (group_of(context, &group_id), join.instance_id.clone());
+    let group = group_of(context, &group_id);
+    let instance_id = join.instance_id.clone();
     group.handle_join(to, join, new_id.clone(), config, now);
     if let Some(instance_id) =
         instance_id.filter(|instance| group.has_unwritten_id(instance, &new_id))
@@ -190,7 +194,8 @@ pub(super) fn load(context: &mut GroupContext<'_>) {
 
 /// Restores the members of a group from its record.
 pub(super) fn restore(context: &mut GroupContext<'_>, group_id: &str) {
-    let (max_size, now) = (context.config.broker.max_size, context.now);
+    let max_size = context.config.broker.max_size;
+    let now = context.now;
     group_of(context, group_id).shrink_to(max_size, now);
     complete_operation(context, group_id);
 }
@@ -238,7 +243,9 @@ pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
 }
 
 fn group_of<'a>(context: &'a mut GroupContext<'_>, group_id: &str) -> &'a mut ClassicGroup {
-    let (state, memory, now) = (context.state, &context.transient.memory, context.now);
+    let state = context.state;
+    let memory = &context.transient.memory;
+    let now = context.now;
     context.transient.classic.entry(group_id.to_owned()).or_insert_with(|| {
         match state.classic(group_id) {
             Some(record) => ClassicGroup::loaded(group_id, record, memory, now),
@@ -251,8 +258,9 @@ fn group_of<'a>(context: &'a mut GroupContext<'_>, group_id: &str) -> &'a mut Cl
 /// responses, and sets the timer.
 fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
     let Some(group) = context.transient.classic.get_mut(group_id) else { return };
-    let (responses, pending_write, next) =
-        (group.take_responses(), group.take_pending_write(), group.next_timeout());
+    let responses = group.take_responses();
+    let pending_write = group.take_pending_write();
+    let next = group.next_timeout();
     let is_unused = group.is_unused();
     if let Some(pending_write) = pending_write {
         let record = group.record(context.now_ms);
@@ -278,7 +286,8 @@ fn complete_write(
     let Some(group) = context.transient.classic.get_mut(group_id) else { return };
     let is_static_member = matches!(write, PendingWrite::StaticMember { .. });
     group.complete_write(write, outcome, context.now);
-    let (responses, next) = (group.take_responses(), group.next_timeout());
+    let responses = group.take_responses();
+    let next = group.next_timeout();
     let is_unused = group.is_unused();
     match outcome {
         Ok(()) if is_unused => {

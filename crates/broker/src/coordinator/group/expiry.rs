@@ -39,7 +39,9 @@ pub(super) fn schedule_offset_expiry(context: &mut GroupContext<'_>) {
 /// Cleans up the next groups after `after`, or the first ones if it is `None`.
 pub(super) fn clean_up(context: &mut GroupContext<'_>, cleanup: Cleanup, after: Option<String>) {
     let bound = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-    let (mut records, mut checked_groups, mut last) = (Vec::new(), 0, None);
+    let mut records = Vec::new();
+    let mut checked_groups = 0;
+    let mut last = None;
     for group_id in context.state.sorted_ids.range::<str, _>((bound, Bound::Unbounded)) {
         if checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
             break;
@@ -80,7 +82,8 @@ fn lost_offsets(
         Cleanup::Expiry => Retention::of(group, is_live),
     };
     let pending = context.state.pending.partitions(group_id);
-    let (mut records, mut stays) = (Vec::new(), !pending.is_empty());
+    let mut records = Vec::new();
+    let mut stays = !pending.is_empty();
     for (topic, partitions) in &group.offsets {
         for (partition, offset) in partitions {
             // Skip an offset that a transaction is about to commit. A record for this partition

@@ -116,7 +116,8 @@ pub(super) fn fetch(
     member: Option<(String, i32)>,
     topics: Option<&TopicPartitions>,
 ) {
-    let (state, cluster) = (context.state, context.cluster);
+    let state = context.state;
+    let cluster = context.cluster;
     if let (Some(group), Some((member_id, epoch))) = (state.consumer(group_id), member)
         && let Err(error) = consumer_membership::check_fetch(group, &member_id, epoch)
     {

@@ -175,7 +175,8 @@ where
         if *self.shared_cluster != self.cluster {
             self.shared_cluster = Arc::new(self.cluster.clone());
         }
-        let (cluster, config) = (Arc::clone(&self.shared_cluster), Arc::new(self.config.clone()));
+        let cluster = Arc::clone(&self.shared_cluster);
+        let config = Arc::new(self.config.clone());
         Environment {
             now: self.now,
             now_ms: self.now_ms,

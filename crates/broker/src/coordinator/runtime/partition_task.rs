@@ -218,7 +218,8 @@ impl<S: CoordinatorShard> PartitionTask<S> {
     }
 
     fn start_blocking_work(&self, work: Vec<BlockingWork<S>>) {
-        let (queue, threads) = (self.own_queue.clone(), Arc::clone(&self.work_threads));
+        let queue = self.own_queue.clone();
+        let threads = Arc::clone(&self.work_threads);
         self.deps.gate.spawn(async move {
             // This cannot fail, because the semaphore is never closed.
             let _thread = threads.acquire().await;
@@ -354,7 +355,8 @@ pub(super) fn load<S: CoordinatorShard>(
     // One view for all reads: compaction could otherwise remove the tombstone or the marker of a
     // record that was read already.
     let log = partition.reader().view();
-    let (mut offset, end) = (log.log_start_offset(), log.log_end_offset());
+    let mut offset = log.log_start_offset();
+    let end = log.log_end_offset();
     let mut loading = Loading::<S>::default();
     while offset < end {
         let read = log.read(offset, READ_CHUNK_BYTES, end, true);
@@ -368,7 +370,8 @@ pub(super) fn load<S: CoordinatorShard>(
         offset = read.next_offset;
     }
     if loading.unknown > 0 {
-        let (partition, records) = (partition.name(), loading.unknown);
+        let partition = partition.name();
+        let records = loading.unknown;
         tracing::warn!(%partition, records, "skipped records of types that this version does not know");
     }
     Ok((loading.state, end))
@@ -465,7 +468,8 @@ mod tests {
         let manager = leader_on(&FaultyFileSystem::new(MemoryFileSystem::shared()), &[]);
         let partition = manager.partition("t", 0).unwrap();
         for (key, bytes) in [("a", 40_000), ("b", 200_000), ("c", 40_000)] {
-            let (mut batch, value) = (BatchBuilder::new(Vec::new()), vec![0_u8; bytes]);
+            let mut batch = BatchBuilder::new(Vec::new());
+            let value = vec![0_u8; bytes];
             batch.append(10, Some(key.as_bytes()), Some(value.as_slice()), &[]);
             append(&partition, batch.seal(Seal::default()).into(), AppendOrigin::Client);
         }

@@ -390,7 +390,8 @@ mod tests {
 
     #[test]
     fn moved_timer_is_due_once_at_its_last_time() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let mut timers = Timers::default();
         timers.set("a", start + second);
         timers.set("b", start + 2 * second);

@@ -105,7 +105,8 @@ impl StateOperation for ReadShareGroupStateRequest {
         key: SharePartitionKey,
         input: Self::Input,
     ) -> Result<Self::Output, ErrorCode> {
-        let (state, leader_epoch) = (find(context, &key)?, input.leader_epoch);
+        let state = find(context, &key)?;
+        let leader_epoch = input.leader_epoch;
         match leader_epoch.cmp(&state.leader_epoch) {
             Ordering::Less => return Err(ErrorCode::FENCED_LEADER_EPOCH),
             Ordering::Equal => {}
@@ -215,7 +216,8 @@ macro_rules! state_requests {
             fn from_response(response: Self::Response) -> StateResults<Self> {
                 let results = response.results.into_iter().flat_map(|topic| {
                     topic.partitions.into_iter().map(move |output| {
-                        let (key, code) = ((topic.topic_id, output.partition), output.error_code);
+                        let key = (topic.topic_id, output.partition);
+                        let code = output.error_code;
                         (key, if code.is_ok() { Ok(output) } else { Err(code) })
                     })
                 });

@@ -29,8 +29,8 @@ impl Coordinator {
         &mut self,
         fill: impl FnOnce(&mut R::Input),
     ) -> Result<R::Output, ErrorCode> {
-        let (key, mut input) =
-            (SharePartitionKey::new("g", (Uuid([1; 16]), 0)), R::Input::default());
+        let key = SharePartitionKey::new("g", (Uuid([1; 16]), 0));
+        let mut input = R::Input::default();
         fill(&mut input);
         let mut response =
             self.0.submit(OperationKey::Exclusive(key.to_string()), |context, to| {
@@ -57,7 +57,8 @@ impl Coordinator {
 
     fn write(&mut self, start_offset: i64, delivery_state: i8) -> Result<(), ErrorCode> {
         let written = self.run::<WriteShareGroupStateRequest>(|write| {
-            (write.leader_epoch, write.start_offset) = (1, start_offset);
+            write.leader_epoch = 1;
+            write.start_offset = start_offset;
             write.state_batches = vec![StateBatch {
                 first_offset: 7,
                 last_offset: 9,

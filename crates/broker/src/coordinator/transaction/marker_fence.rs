@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn request_after_its_retry_is_refused() {
-        let (sender, leader) = (MarkerFence::default(), MarkerFence::default());
+        let sender = MarkerFence::default();
+        let leader = MarkerFence::default();
         let first = sender.client_id(1, 7, 9);
         assert!(leader.admit(&first));
         sender.record_failure(9);

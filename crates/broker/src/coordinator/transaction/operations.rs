@@ -148,7 +148,8 @@ pub(super) fn add_partitions(
             ..current.clone()
         };
         if next.status != TransactionStatus::Ongoing {
-            (next.status, next.started_at_ms) = (TransactionStatus::Ongoing, context.now_ms);
+            next.status = TransactionStatus::Ongoing;
+            next.started_at_ms = context.now_ms;
         }
         next.partitions.extend(std::mem::take(&mut missing));
         write_state(context, id, Some(next), None);

@@ -240,7 +240,8 @@ fn transactions_33_other_producer_cannot_add() {
 
 #[test]
 fn transactions_34_end_in_each_state() {
-    let (same, next) = (Ok(epoch(1)), Ok(epoch(2)));
+    let same = Ok(epoch(1));
+    let next = Ok(epoch(2));
     let table = [
         (2, Empty, [FENCED, next, FENCED, INVALID]),
         (2, CompleteAbort, [same, next, INVALID, INVALID]),

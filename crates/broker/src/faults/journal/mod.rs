@@ -185,7 +185,8 @@ impl Journal {
         connection: &Arc<ConnectionTrace>,
     ) -> Option<ClientIndex> {
         name.id = shorten(&name.id);
-        let (now, state) = (self.now(), &mut *self.state.lock());
+        let now = self.now();
+        let state = &mut *self.state.lock();
         // Some libraries send their name only on their first connection.
         let is_same =
             |known: &ClientName| *known == name || (known.id == name.id && name.library.is_empty());
@@ -222,7 +223,8 @@ impl Journal {
 
     /// Whether a client has been a member of this group, or has committed offsets for it.
     pub(crate) fn has_seen_group(&self, group: &str) -> bool {
-        let (state, group) = (self.state.lock(), shorten(group));
+        let state = self.state.lock();
+        let group = shorten(group);
         state.members.keys().any(|(of_member, _)| *of_member == group)
             || state.commits.contains_key(&CoordinatorKey::Group(group.into()))
     }
@@ -348,7 +350,8 @@ impl JournalRecorder {
     }
 
     fn count(&self, work: &mut Work) {
-        (work.last_at, work.broker) = (self.journal.now(), self.broker);
+        work.last_at = self.journal.now();
+        work.broker = self.broker;
         if work.count == 0 {
             work.first_at = work.last_at;
         }
@@ -357,7 +360,8 @@ impl JournalRecorder {
 
     /// Records an append. Call this before the response to the request is queued.
     pub(crate) fn record_append(&self, append: SeenAppend) -> Arc<AcknowledgementStatus> {
-        let (state, receipt) = (&mut *self.journal.state.lock(), self.connection.receipt());
+        let state = &mut *self.journal.state.lock();
+        let receipt = self.connection.receipt();
         if let Some(work) = self.work(state, ClientRole::Writer, append.partition) {
             work.acks = append.acks;
             self.count(work);
@@ -397,13 +401,15 @@ impl JournalRecorder {
         is_transactional: bool,
         offsets: Vec<(JournalPartition, i64)>,
     ) {
-        let (state, group) = (&mut *self.journal.state.lock(), Arc::<str>::from(shorten(group)));
+        let state = &mut *self.journal.state.lock();
+        let group = Arc::<str>::from(shorten(group));
         state.requests.commits += u64::from(!is_transactional);
         for (partition, offset) in offsets {
             if let Some(work) = state.work.get_mut(&(self.client, ClientRole::Reader, partition))
                 && offset > work.committed
             {
-                (work.committed, work.committed_at) = (offset, Some(self.journal.now()));
+                work.committed = offset;
+                work.committed_at = Some(self.journal.now());
             }
             let commit = SeenCommit { group: Arc::clone(&group), partition, offset, is_by_member };
             self.push(state, ClientAction::Commit(commit), None);
@@ -440,9 +446,10 @@ impl JournalRecorder {
         session_timeout: Option<Duration>,
         must_leave: bool,
     ) {
-        let (state, key) = (&mut *self.journal.state.lock(), (shorten(group), shorten(member_id)));
-        let (before, now) =
-            (state.members.remove(&key).map(|(member, _)| member), self.journal.now());
+        let state = &mut *self.journal.state.lock();
+        let key = (shorten(group), shorten(member_id));
+        let before = state.members.remove(&key).map(|(member, _)| member);
+        let now = self.journal.now();
         let before = before.as_ref();
         if before.is_none() && !state.has_room(|state| state.members.len()) {
             return;

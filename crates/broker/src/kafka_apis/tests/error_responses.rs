@@ -42,7 +42,8 @@ fn every_version_of_an_error_response_has_the_error() {
     assert!(check(&InitProducerIdRequest::default()) > 2);
     assert!(check(&LeaderAndIsrRequest::default()) > 2);
     for (name, id) in [("t", Uuid::ZERO), ("", Uuid([1; 16]))] {
-        let (name, topic_id) = (name.to_owned(), id);
+        let name = name.to_owned();
+        let topic_id = id;
         let data = vec![PartitionProduceData::default()];
         let topic_data =
             vec![TopicProduceData { name: name.clone(), topic_id, partition_data: data }];

@@ -41,7 +41,8 @@ pub(super) async fn copy_dead_letters(
         (DeadLetterQueue { broker, share, topic }).copy(letters, settings.copies_dead_records).await
     {
         let offsets: Vec<_> = letters.iter().map(|letters| &letters.offsets).collect();
-        let (group_id, partition) = (&share.key.group_id, share.log.name());
+        let group_id = &share.key.group_id;
+        let partition = share.log.name();
         tracing::error!(group_id, %partition, ?offsets, "cannot copy records to the dead-letter topic {topic}: {reason}");
     }
 }
@@ -61,16 +62,18 @@ impl DeadLetterQueue<'_> {
             .load()
             .log_config(&broker.config.log, broker.config.node_id, topic)
             .max_message_bytes;
-        let (max_bytes, now_ms) = (usize::try_from(max_bytes).unwrap_or(0), broker.clock.now_ms());
-        let (mut batch, mut originals) = (BatchBuilder::new(Vec::new()), VecDeque::new());
+        let max_bytes = usize::try_from(max_bytes).unwrap_or(0);
+        let now_ms = broker.clock.now_ms();
+        let mut batch = BatchBuilder::new(Vec::new());
+        let mut originals = VecDeque::new();
         for DeadLetters { offsets, delivery_count, is_rejected } in letters {
             let message = if *is_rejected {
                 "Offset rejected by client."
             } else {
                 "Offset delivery count exceeded the threshold."
             };
-            let (partition, delivery_count) =
-                (share.key.partition.to_string(), delivery_count.to_string());
+            let partition = share.key.partition.to_string();
+            let delivery_count = delivery_count.to_string();
             for offset in offsets.clone() {
                 let original = if with_content {
                     find_record(&share.log, offset, &mut originals).await
@@ -145,8 +148,8 @@ impl DeadLetterQueue<'_> {
     /// records again.
     async fn send(&self, batch: BatchBuilder) -> Result<(), String> {
         let Self { broker, share, topic } = *self;
-        let (records, mut retries) =
-            (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
+        let records = Bytes::from(batch.seal(Seal::default()));
+        let mut retries = RetrySchedule::new();
         while let Err(error) = self.produce(records.clone()).await {
             if !error.is_retriable() {
                 return Err(error.to_string());
@@ -172,8 +175,8 @@ impl DeadLetterQueue<'_> {
     /// Appends a batch with acks=all.
     async fn produce(&self, records: Bytes) -> Result<(), ErrorCode> {
         let Self { broker, share, topic } = *self;
-        let (snapshot, wait) =
-            (broker.metadata_cache.snapshot(), broker.shares.config.write_timeout);
+        let snapshot = broker.metadata_cache.snapshot();
+        let wait = broker.shares.config.write_timeout;
         let partitions =
             snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
         let index = share.key.partition % partitions.unwrap_or(0).max(1);
@@ -207,8 +210,9 @@ impl DeadLetterQueue<'_> {
 
     async fn append_here(&self, index: i32, records: Bytes) -> Result<(), ErrorCode> {
         let log = self.broker.replica_manager.partition(self.topic, index)?;
-        let (origin, now_ms, now) =
-            (AppendOrigin::Client, self.broker.clock.now_ms(), self.broker.replica_manager.now());
+        let origin = AppendOrigin::Client;
+        let now_ms = self.broker.clock.now_ms();
+        let now = self.broker.replica_manager.now();
         let append = LeaderAppend {
             records,
             origin,

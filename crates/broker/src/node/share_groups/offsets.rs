@@ -132,7 +132,8 @@ async fn high_watermarks(
     partitions: &BTreeSet<TopicIdPartition>,
 ) -> BTreeMap<TopicIdPartition, i64> {
     let snapshot = broker.metadata_cache.snapshot();
-    let (mut ends, mut leaders) = (BTreeMap::new(), BTreeMap::new());
+    let mut ends = BTreeMap::new();
+    let mut leaders = BTreeMap::new();
     for &(id, partition_index) in partitions {
         let Some(topic) = snapshot.topic_by_id(id) else { continue };
         let Some(leader) = snapshot.leader(&topic.name, partition_index) else { continue };

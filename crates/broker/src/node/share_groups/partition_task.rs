@@ -65,7 +65,8 @@ impl SharePartitionTask {
     /// Ends when the partition is unused and saved. The first write also saves a new start offset,
     /// before any record is delivered.
     async fn load_and_save(&self) -> Result<(), ErrorCode> {
-        let (share, state_epoch) = (&self.share, self.load().await?);
+        let share = &self.share;
+        let state_epoch = self.load().await?;
         loop {
             let needs_write = share.wait_for(|state| {
                 (state.needs_write() || state.is_unused()).then(|| state.needs_write())
@@ -77,7 +78,8 @@ impl SharePartitionTask {
                 (state.records.version(), state.attachments, state.records.take_changes())
             });
             self.call::<WriteShareGroupStateRequest>(|write| {
-                (write.state_epoch, write.leader_epoch) = (state_epoch, share.leader_epoch);
+                write.state_epoch = state_epoch;
+                write.leader_epoch = share.leader_epoch;
                 write.start_offset = start_offset;
                 write.state_batches = to_state_batches!(write_share_group_state_request, changes);
             })
@@ -124,8 +126,10 @@ impl SharePartitionTask {
 
     /// Applies share.auto.offset.reset.
     async fn reset_offset(&self) -> Result<i64, ErrorCode> {
-        let (group_id, log) = (&self.share.key.group_id, Arc::clone(&self.share.log));
-        let (earliest, latest) = (log.reader().log_start_offset(), log.high_watermark());
+        let group_id = &self.share.key.group_id;
+        let log = Arc::clone(&self.share.log);
+        let earliest = log.reader().log_start_offset();
+        let latest = log.high_watermark();
         match self.settings().offset_reset {
             ShareOffsetReset::Earliest => Ok(earliest),
             ShareOffsetReset::Latest => {
@@ -155,7 +159,8 @@ impl SharePartitionTask {
         &self,
         fill: impl FnOnce(&mut R::Input),
     ) -> Result<R::Output, ErrorCode> {
-        let (key, mut input) = (&self.share.key, R::Input::default());
+        let key = &self.share.key;
+        let mut input = R::Input::default();
         fill(&mut input);
         let persister = StatePersister { broker: &self.broker, group_id: &key.group_id };
         loop {

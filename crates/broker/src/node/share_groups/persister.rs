@@ -48,7 +48,8 @@ impl StatePersister<'_> {
         &self,
         mut parts: BTreeMap<TopicIdPartition, R::Input>,
     ) -> StateResults<R> {
-        let (mut results, retries) = (BTreeMap::new(), RetrySchedule::new());
+        let mut results = BTreeMap::new();
+        let retries = RetrySchedule::new();
         loop {
             for (key, result) in self.send::<R>(&parts).await {
                 if matches!(

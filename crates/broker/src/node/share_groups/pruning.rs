@@ -43,7 +43,8 @@ async fn prune(
     led_since: i32,
 ) -> Result<i64, ErrorCode> {
     let replaced_end = log.reader().log_end_offset();
-    let (mut pruned_end, mut last) = (replaced_end, None);
+    let mut pruned_end = replaced_end;
+    let mut last = None;
     loop {
         let written = broker.share_coordinator.submit(
             log.name().partition,

@@ -55,7 +55,9 @@ impl AcknowledgedRanges {
         may_renew: bool,
     ) -> Result<Self, ErrorCode> {
         let known = GAP..=if may_renew { RENEW } else { REJECT };
-        let (mut ranges, mut next, mut total) = (Vec::new(), 0, 0);
+        let mut ranges = Vec::new();
+        let mut next = 0;
+        let mut total = 0;
         for (first, last, types) in batches {
             let is_valid = (next..=last).contains(&first)
                 && last < i64::MAX
@@ -169,7 +171,8 @@ impl InFlightRecords {
         max_records: i64,
         settings: &ShareGroupSettings,
     ) -> Option<Range<i64>> {
-        let (mut fetched, mut missing) = (None, max_records);
+        let mut fetched = None;
+        let mut missing = max_records;
         for (offsets, _) in self.available(0..end.min(self.window_end(settings))) {
             let records = missing.min(offsets.end - offsets.start);
             fetched.get_or_insert(offsets.clone()).end = offsets.start + records;
@@ -189,7 +192,8 @@ impl InFlightRecords {
         now: Instant,
         settings: &ShareGroupSettings,
     ) -> Vec<AcquiredRecords> {
-        let (mut acquired, mut missing) = (Vec::<AcquiredRecords>::new(), limit.max_records);
+        let mut acquired = Vec::<AcquiredRecords>::new();
+        let mut missing = limit.max_records;
         let parts = batches.iter().flat_map(|batch| {
             let available = self.available(batch.start..batch.end.min(self.window_end(settings)));
             available.map(|(offsets, count)| {
@@ -206,8 +210,9 @@ impl InFlightRecords {
             }
             let limits = suspects.into_iter().chain(limit.is_exact.then_some(missing));
             let records = limits.fold(offsets.end - offsets.start, i64::min);
-            let (first_offset, last_offset, delivery_count) =
-                (offsets.start, offsets.start + records - 1, count.saturating_add(1));
+            let first_offset = offsets.start;
+            let last_offset = offsets.start + records - 1;
+            let delivery_count = count.saturating_add(1);
             match acquired.last_mut() {
                 Some(last)
                     if (last.last_offset + 1, last.delivery_count)

@@ -159,8 +159,8 @@ async fn read_log(
     settings: &ShareGroupSettings,
     max_bytes: usize,
 ) -> Result<(FetchData, Vec<AbortedTxn>), ErrorCode> {
-    let (readable_end, is_read_committed) =
-        (share.readable_end(settings), settings.is_read_committed);
+    let readable_end = share.readable_end(settings);
+    let is_read_committed = settings.is_read_committed;
     let log = share.log.reader().view();
     crate::tasks::preemption_point();
     let is_small = share

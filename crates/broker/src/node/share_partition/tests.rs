@@ -106,7 +106,8 @@ fn share_22_renewal_restarts_the_lock_if_it_is_enabled() {
 #[test]
 fn share_23_full_partition_only_redelivers() {
     let mut queue = Queue::new();
-    (queue.settings.max_locks, queue.is_exact) = (100, false);
+    queue.settings.max_locks = 100;
+    queue.is_exact = false;
     assert_eq!(queue.fetch(A, 17), [(0..32, 1)]);
     assert_eq!(queue.fetch(B, 500), [(32..100, 1)]);
     queue.acknowledge(A, 3..4, &[RELEASE]).unwrap();
@@ -118,7 +119,9 @@ fn share_23_full_partition_only_redelivers() {
 
 #[test]
 fn share_24_bad_record_does_not_take_its_batch_with_it() {
-    let (mut queue, mut failed, mut accepted) = (Queue::new(), Vec::new(), 0);
+    let mut queue = Queue::new();
+    let mut failed = Vec::new();
+    let mut accepted = 0;
     while let Some((offsets, _)) = queue.fetch(A, 16).pop() {
         if offsets.contains(&3) {
             failed.push(offsets);
@@ -159,9 +162,12 @@ fn share_25_acknowledgements_apply_together_or_not_at_all() {
 #[test]
 fn share_31_random_leader_changes_lose_no_record() {
     for seed in 0..50 {
-        let (mut queue, mut random) = (Queue::new(), StdRng::seed_from_u64(seed));
+        let mut queue = Queue::new();
+        let mut random = StdRng::seed_from_u64(seed);
         queue.settings.dead_letter_topic = Some("dlq.g".to_owned());
-        let (mut saved_start, mut saved, mut finished) = (0, OffsetRanges::default(), Vec::new());
+        let mut saved_start = 0;
+        let mut saved = OffsetRanges::default();
+        let mut finished = Vec::new();
         while saved_start < 160 {
             let mut unsaved = Vec::new();
             for letters in queue.records.dead_letters().collect::<Vec<_>>() {

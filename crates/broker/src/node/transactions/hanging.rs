@@ -23,7 +23,8 @@ struct OpenTransaction {
 /// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps,
 /// because producers choose them.
 pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
-    let (mut open, mut reported) = (BTreeSet::new(), BTreeSet::new());
+    let mut open = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     loop {
         sleep(broker.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
         let mut unknown = Vec::new();

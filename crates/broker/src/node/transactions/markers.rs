@@ -41,7 +41,8 @@ pub(crate) async fn send_markers(broker: Arc<BrokerContext>) {
 }
 
 async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransaction) {
-    let (mut written, mut backoff) = (BTreeSet::new(), MIN_BACKOFF);
+    let mut written = BTreeSet::new();
+    let mut backoff = MIN_BACKOFF;
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
         // The response waits for the replication of the decision. Before that, the next coordinator
@@ -114,7 +115,8 @@ async fn send_to_leader(
         coordinator_epoch: marker.end.coordinator_epoch,
         transaction_version: if marker.bumps_epoch { 2 } else { 0 },
     }];
-    let (channels, snapshot) = (&broker.transaction_channels, broker.metadata_cache.snapshot());
+    let channels = &broker.transaction_channels;
+    let snapshot = broker.metadata_cache.snapshot();
     let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
     let client_id = channels.fence.client_id(
         broker.config.node_id,

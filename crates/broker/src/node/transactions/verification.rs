@@ -40,7 +40,8 @@ impl Verification<'_> {
     /// Verifies partitions, each with the first sequence number of its batch, in at most one
     /// request to the coordinator.
     pub(crate) async fn run(&self, batches: Vec<(Arc<Partition>, i32)>) -> VerifiedPartitions {
-        let (config, producer) = (&self.broker.config.transactions, self.producer);
+        let config = &self.broker.config.transactions;
+        let producer = self.producer;
         if !self.adds_partitions
             && !self
                 .broker
@@ -54,7 +55,8 @@ impl Verification<'_> {
                 .collect();
         }
         let is_v2 = self.adds_partitions && config.version >= 2;
-        let (mut verified, mut unverified) = (VerifiedPartitions::new(), BTreeSet::new());
+        let mut verified = VerifiedPartitions::new();
+        let mut unverified = BTreeSet::new();
         for (partition, sequence) in batches {
             let first_sequence = if is_v2 { 0 } else { sequence };
             let guard = partition.with_leader_log(move |log| {
@@ -91,7 +93,8 @@ impl Verification<'_> {
         partitions: &BTreeSet<TopicPartition>,
     ) -> Result<BTreeSet<TopicPartition>, ErrorCode> {
         let config = &self.broker.config.transactions;
-        let (started_at, mut backoff) = (Instant::now(), MIN_BACKOFF);
+        let started_at = Instant::now();
+        let mut backoff = MIN_BACKOFF;
         loop {
             let error = match self.ask_coordinator(partitions).await {
                 Err(ErrorCode::PRODUCER_FENCED) => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),

@@ -186,8 +186,8 @@ impl Partition {
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         // Kafka checks the size of a batch before its content.
-        let (size, limit) =
-            (append.records.len(), usize::try_from(log.config().max_message_bytes).unwrap_or(0));
+        let size = append.records.len();
+        let limit = usize::try_from(log.config().max_message_bytes).unwrap_or(0);
         let records = records.map_err(|error| {
             if size > limit { StorageError::MessageTooLarge { size, limit } } else { error }
         });

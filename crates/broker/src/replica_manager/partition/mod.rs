@@ -522,10 +522,12 @@ impl Partition {
     ) -> Result<(), ErrorCode> {
         let _files = self.log.change_files();
         self.follow(leader_epoch, |log| {
-            let (old_end, high_watermark) = (log.log_end_offset(), self.high_watermark());
+            let old_end = log.log_end_offset();
+            let high_watermark = self.high_watermark();
             self.truncation_steps.fetch_add(1, Ordering::SeqCst);
             let truncated = truncate(log);
-            let (partition, end) = (self.name(), log.log_end_offset());
+            let partition = self.name();
+            let end = log.log_end_offset();
             {
                 let mut state = self.state.lock();
                 state.record_truncation(end);
@@ -599,7 +601,8 @@ impl Partition {
             self.waiting.wake();
         }
         if let Some(request) = changes.alter_partition {
-            let (topic_id, partition) = (self.topic_id, self.name().clone());
+            let topic_id = self.topic_id;
+            let partition = self.name().clone();
             self.queues.send_alter_partition(AlterPartitionItem { topic_id, partition, request });
         }
     }

@@ -157,7 +157,9 @@ impl SessionClock {
 impl Follower {
     /// Makes the high watermark ignore the follower until its next fetch.
     fn reset_fetch_state(&mut self) {
-        (self.caught_up_at, self.last_fetch, self.idle_session) = (None, None, None);
+        self.caught_up_at = None;
+        self.last_fetch = None;
+        self.idle_session = None;
     }
 
     /// Ends the follower's idle state: it had all records until its session's last request.

@@ -281,7 +281,8 @@ async fn log_32_broker_failure_wakes_requests_for_all_replicas() {
 #[tokio::test]
 async fn role_watch_is_notified_for_its_own_topic_only() {
     let manager = manager(&MemoryFileSystem::shared());
-    let (own, other) = (manager.watch_roles("t"), manager.watch_roles("u"));
+    let own = manager.watch_roles("t");
+    let other = manager.watch_roles("u");
     manager.become_leader_or_follower(&[role(TOPIC, OWN, 0, &[OWN])]);
     own.notified().await;
     tokio::select! {
@@ -377,8 +378,8 @@ fn requests_are_checked_against_the_leader_epoch() {
     let manager = manager(&MemoryFileSystem::shared());
     manager.become_leader_or_follower(&[role(TOPIC, OWN, 3, &[OWN, OTHER])]);
     let partition = manager.partition("t", 0).unwrap();
-    let (fenced, unknown) =
-        (Err(ErrorCode::FENCED_LEADER_EPOCH), Err(ErrorCode::UNKNOWN_LEADER_EPOCH));
+    let fenced = Err(ErrorCode::FENCED_LEADER_EPOCH);
+    let unknown = Err(ErrorCode::UNKNOWN_LEADER_EPOCH);
     assert_eq!(
         [-1, 0, 2, 3, 4].map(|epoch| partition.check_leader(epoch)),
         [Ok(()), fenced, fenced, Ok(()), unknown]
@@ -497,8 +498,8 @@ fn progress_counts_the_bytes_that_each_reader_can_fetch() {
 fn replication_25_idle_follower_is_in_sync_only_in_its_session() {
     for has_left in [false, true] {
         let (_manager, partition) = leader_with_min_isr("1", &[OWN, OTHER]);
-        let (session, later) =
-            (Arc::new(SessionClock::default()), DEFAULT_REPLICA_LAG_TIME_MAX * 9);
+        let session = Arc::new(SessionClock::default());
+        let later = DEFAULT_REPLICA_LAG_TIME_MAX * 9;
         partition.update_follower_fetch_state(fetch_from(0), 0, Duration::ZERO).unwrap();
         partition.set_follower_idle(OTHER, &session);
         if has_left {

@@ -71,7 +71,8 @@ pub(super) fn records() -> Bytes {
 
 /// A producer's append with acks=1.
 pub(super) fn leader_append(records: Bytes, now: Duration) -> LeaderAppend {
-    let (origin, now_ms) = (AppendOrigin::Client, Clock::default().now_ms());
+    let origin = AppendOrigin::Client;
+    let now_ms = Clock::default().now_ms();
     LeaderAppend { records, origin, check: None, led_since: None, acks_all: false, now_ms, now }
 }
 

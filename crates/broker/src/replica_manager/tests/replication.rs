@@ -38,7 +38,8 @@ struct Trio {
 
 impl Trio {
     async fn start() -> Self {
-        let (mut brokers, mut configs) = (BTreeMap::new(), BTreeMap::new());
+        let mut brokers = BTreeMap::new();
+        let mut configs = BTreeMap::new();
         let mut infos = Vec::new();
         for id in IDS {
             let config = BrokerConfig {
@@ -330,7 +331,8 @@ async fn replication_27_consumer_reads_from_the_follower_in_its_rack() {
 async fn replication_28_waiting_requests_get_the_new_leader() {
     let mut trio = Trio::start().await;
     trio.elect(1, &IDS, &[1]).await;
-    let (mut producer, mut consumer) = (trio.client(1).await, trio.client(1).await);
+    let mut producer = trio.client(1).await;
+    let mut consumer = trio.client(1).await;
     let partition = trio.brokers[&1].context().replica_manager.partition("t", 0).unwrap();
     let (produced, fetched, ()) = tokio::join!(
         producer.produce_for(batch("lost"), -1, 60_000),

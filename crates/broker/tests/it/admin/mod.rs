@@ -292,7 +292,8 @@ async fn topic_named_twice_is_not_deleted() {
     let by_name =
         |name: &str| DeleteTopicState { name: Some(name.to_owned()), topic_id: Uuid::ZERO };
     let by_id = |topic_id| DeleteTopicState { name: None, topic_id };
-    let (both, id) = (topics[0].topic_id, topics[1].topic_id);
+    let both = topics[0].topic_id;
+    let id = topics[1].topic_id;
     let request = DeleteTopicsRequest {
         topics: vec![
             by_name("twice"),
@@ -353,7 +354,8 @@ async fn admin_27_resource_named_twice_is_not_altered() {
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     let set = |value: &str| {
-        let (name, value) = ("retention.ms".to_owned(), Some(value.to_owned()));
+        let name = "retention.ms".to_owned();
+        let value = Some(value.to_owned());
         let setting = AlterableConfig { name, value, ..Default::default() };
         AlterConfigsResource {
             resource_type: 2,
@@ -406,7 +408,8 @@ async fn offsets_of_an_empty_partition_have_its_leader_epoch() {
 async fn waiting_fetch_gets_an_error_when_the_topic_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
-    let (mut client, mut waiting) = (Client::to(&broker).await, Client::to(&broker).await);
+    let mut client = Client::to(&broker).await;
+    let mut waiting = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     let request = crate::support::fetch_request("t", 0, 0, 3_600_000);
     waiting.send(12, &request).await;

@@ -114,7 +114,8 @@ async fn committed(client: &mut Client, partition: i32) -> (i64, String) {
 async fn group_rebalances_and_keeps_its_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
-    let (mut one, mut two) = (Client::to(&broker).await, Client::to(&broker).await);
+    let mut one = Client::to(&broker).await;
+    let mut two = Client::to(&broker).await;
     one.create_topic("t", 2, &[]).await;
     let leader = become_member(&mut one).await;
     assert_eq!((leader.generation_id, &leader.leader), (1, &leader.member_id));
@@ -238,7 +239,8 @@ async fn coordinator_47_consumer_with_a_pattern_survives_a_restart() {
 async fn group_version_is_a_finalized_feature() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
-    let (client_software_name, client_software_version) = ("test".to_owned(), "1".to_owned());
+    let client_software_name = "test".to_owned();
+    let client_software_version = "1".to_owned();
     let request =
         ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
     let response = Client::to(&broker).await.call(4, &request).await;
@@ -250,7 +252,8 @@ async fn group_version_is_a_finalized_feature() {
 fn copy_folder(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy_folder(&from, &to);
         } else {

@@ -128,7 +128,8 @@ async fn security_36_handshake_0_is_followed_by_bare_tokens() {
 #[tokio::test]
 async fn security_67_failure_comes_after_the_delay_and_closes() {
     let broker = start(&[ADA]).await.unwrap();
-    let (mut client, started_at) = (Client::to(&broker).await, Instant::now());
+    let mut client = Client::to(&broker).await;
+    let started_at = Instant::now();
     assert_eq!(client.plain("ada", "wrong").await, FAILED);
     assert!(started_at.elapsed() >= Duration::from_millis(100));
     client.expect_closed().await;
@@ -169,7 +170,8 @@ async fn security_37_pending_logins_cannot_block_users() {
     let broker = start(&[ADA]).await.unwrap();
     let mut early = Client::to(&broker).await;
     early.plain("ada", "right").await;
-    let (mut strangers, started_at) = (Vec::new(), Instant::now());
+    let mut strangers = Vec::new();
+    let started_at = Instant::now();
     for _ in 0..128 {
         strangers.push(Client::to(&broker).await);
     }
@@ -186,7 +188,8 @@ async fn security_37_full_listener_closes_pending_logins_first() {
     let broker = start(&[ADA, ("max.connections", "2")]).await.unwrap();
     let mut user = Client::to(&broker).await;
     user.plain("ada", "right").await;
-    let (mut first, _second) = (Client::to(&broker).await, Client::to(&broker).await);
+    let mut first = Client::to(&broker).await;
+    let _second = Client::to(&broker).await;
     first.expect_closed().await;
     assert_eq!(user.metadata(&[]).await.brokers.len(), 1);
 }

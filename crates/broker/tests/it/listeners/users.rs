@@ -128,7 +128,8 @@ async fn security_38_restart_keeps_users_and_decoy_salts() {
     let first = config(&[]).unwrap();
     let mut second = config(&[]).unwrap();
     second.file_system = first.file_system.clone();
-    let (broker, other) = (Broker::start(first).await.unwrap(), start(&[]).await.unwrap());
+    let broker = Broker::start(first).await.unwrap();
+    let other = start(&[]).await.unwrap();
     for broker in [&broker, &other] {
         alter(broker, vec![upsertion("ada", "right")], &[]).await;
     }

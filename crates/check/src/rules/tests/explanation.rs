@@ -26,7 +26,9 @@ fn options() -> CompareOptions {
 /// is **k**illed or e**x**its, or a **f**ault lasts for half of that second.
 fn run(fault: Fault, steps: &str) -> RunFacts {
     let partition = ("orders".to_owned(), 0);
-    let (mut history, mut reads, mut stops) = (RunHistory::default(), ReadHistory::default(), 1..);
+    let mut history = RunHistory::default();
+    let mut reads = ReadHistory::default();
+    let mut stops = 1..;
     for (step, at) in steps.chars().zip((1_000..).step_by(1_000)) {
         let event = |description: &str, end| FaultEvent {
             description: description.to_owned(),

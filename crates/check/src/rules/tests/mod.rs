@@ -55,9 +55,11 @@ impl Service {
 
     /// Generated values contain the number of the run, so no two runs share one.
     fn run(self, run: u32, orders: impl IntoIterator<Item = u32>) -> RunResult {
-        let (mut result, mut totals) = (result(""), BTreeMap::<u32, u64>::new());
+        let mut result = result("");
+        let mut totals = BTreeMap::<u32, u64>::new();
         for (step, id) in orders.into_iter().enumerate() {
-            let (generated, customer) = (format!("{run:08x}{step:08x}"), id % 2);
+            let generated = format!("{run:08x}{step:08x}");
+            let customer = id % 2;
             let total = totals.entry(customer).or_default();
             // With at most two deliveries of each order, no repetition can make up for a loss.
             *total += 3_u64.pow(id);
@@ -141,7 +143,8 @@ proptest! {
         is_exactly_once: bool,
     ) {
         let ids = 0..deliveries.len() as u32;
-        let (steady, backlog) = (service.run(1, ids.clone()), service.run(2, ids.clone().rev()));
+        let steady = service.run(1, ids.clone());
+        let backlog = service.run(2, ids.clone().rev());
         let mut options = CompareOptions { is_exactly_once, ..CompareOptions::default() };
         if service == Service::AddsTimestamp {
             // Its keys repeat, so only the user can say that its records are events and not states.

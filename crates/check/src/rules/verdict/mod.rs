@@ -146,7 +146,8 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
     } else if expiry.is_some() && judgement.verdict == CheckVerdict::Failed {
         if !has_lost_survivor(run, difference) {
             judgement.facts.push(Fact::MayNeedExpiredRecords);
-            (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
+            judgement.verdict = CheckVerdict::Undecided;
+            judgement.advice = Vec::new();
         }
         judgement.advise(Advice::DependsOnExpiredRecords);
     }
@@ -158,20 +159,23 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
     if judgement.verdict == CheckVerdict::Failed && has_run_out_of_time && run.had_unplanned_outage
     {
         judgement.facts.push(Fact::UnplannedOutage);
-        (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, vec![Advice::Overloaded]);
+        judgement.verdict = CheckVerdict::Undecided;
+        judgement.advice = vec![Advice::Overloaded];
     }
     // A sink like Flink's stores its open transaction in a checkpoint, and commits it after a
     // restart. In production, that transaction would still be open then, so the check itself may
     // have caused this loss.
     if judgement.verdict == CheckVerdict::Failed && !is_complete && run.resumes_transactions {
         judgement.facts.push(Fact::ResumedTransaction);
-        (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
+        judgement.verdict = CheckVerdict::Undecided;
+        judgement.advice = Vec::new();
     }
     if judgement.verdict == CheckVerdict::Failed
         && let Some(doubt) = doubt_after_dependency_fault(run, difference)
     {
         judgement.facts.push(doubt);
-        (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
+        judgement.verdict = CheckVerdict::Undecided;
+        judgement.advice = Vec::new();
     }
     // Dead letters show that the work has failed after all.
     if run.has_worked_while_broken

@@ -84,7 +84,8 @@ fn sources(name: &str) -> Vec<(String, String)> {
 
 /// Returns the string literals of Rust code, without those of attributes.
 fn literals(code: &str) -> Vec<String> {
-    let (mut found, mut rest) = (Vec::new(), code);
+    let mut found = Vec::new();
+    let mut rest = code;
     while let Some(at) = rest.find(['"', '/', '\'']) {
         let (before, from) = rest.split_at(at);
         let length = match from.as_bytes() {

@@ -91,8 +91,8 @@ impl GroupControl {
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
-        let (partition, offset) =
-            (partition_of(last_handled), offset_of(last_handled.position_after()));
+        let partition = partition_of(last_handled);
+        let offset = offset_of(last_handled.position_after());
         check_start(&partition, StartAt::Offset(offset.offset), true)?;
         self.commit_scope(CommitScope::Records([(partition, (offset, last_handled.origin))].into()))
             .await

@@ -452,8 +452,8 @@ impl GroupConsumer {
         // program blocks its runtime on this close, as a `Drop` implementation might.
         self.run_callbacks_on_calling_thread();
 
-        let (now, release_timeout) =
-            (self.control.clock.now(), GroupHandle::release_timeout(timeout));
+        let now = self.control.clock.now();
+        let release_timeout = GroupHandle::release_timeout(timeout);
         let client = self.control.handle.consumer().client().clone();
         let left = client.until(now + release_timeout, self.unsubscribe()).await;
         let wait_reason = self.control.handle.leave_wait_reason();

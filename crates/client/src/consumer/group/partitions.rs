@@ -170,7 +170,8 @@ impl PartitionReader {
         &self,
         is_awaited: fn(ReaderPermission) -> bool,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let (control, partition) = (self.control.clone(), self.partition.clone());
+        let control = self.control.clone();
+        let partition = self.partition.clone();
         let is_dropped = Arc::clone(&self.is_dropped);
         async move {
             while !control.clock.process.is_forked() {

@@ -28,7 +28,8 @@ pub struct ShareRecord {
 
 impl ShareRecord {
     pub(super) fn new(locked: LockedRecord, control: &Arc<ShareControl>) -> Self {
-        let (partition, content) = (locked.partition(), locked.record.clone());
+        let partition = locked.partition();
+        let content = locked.record.clone();
         let record = ConsumerRecord {
             topic: Arc::clone(&partition.topic),
             partition: partition.partition,

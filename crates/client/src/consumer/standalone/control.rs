@@ -112,7 +112,8 @@ fn assigned(partition: &TopicPartition, is_assigned: bool) -> Result<()> {
 impl ConsumerControl {
     pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
         self.clock.process.check()?;
-        let (clock, metadata) = (&self.clock, self.handle.metadata());
+        let clock = &self.clock;
+        let metadata = self.handle.metadata();
         let deadline = clock.now() + self.timeout;
         let mut wait = MetadataWait::new(topic, None, deadline);
         let known = metadata.view().version;

@@ -236,7 +236,8 @@ impl Consumer {
     ) -> Result<Option<ConsumerRecord>> {
         let first = self.offsets_for([(partition.clone(), StartAt::Beginning)]).await?[partition];
         let mut end = self.offsets_for([(partition.clone(), StartAt::End)]).await?[partition];
-        let (mut last, mut window) = (None, 2_i64);
+        let mut last = None;
+        let mut window = 2_i64;
         self.assign([])?;
         while last.is_none() && end > first {
             let from = first.max(end.saturating_sub(window));
@@ -246,7 +247,8 @@ impl Consumer {
             {
                 last = records.iter().try_fold(last, |_, record| record.map(Some))?;
             }
-            (end, window) = (from, window.saturating_mul(8));
+            end = from;
+            window = window.saturating_mul(8);
         }
         self.assign([]).map(|()| last)
     }
@@ -258,7 +260,8 @@ impl Consumer {
         partition: &TopicPartition,
         end: i64,
     ) -> Result<Option<ConsumerRecords>> {
-        let (client, timeout) = (self.control.handle.client().clone(), self.control.timeout);
+        let client = self.control.handle.client().clone();
+        let timeout = self.control.timeout;
         client.until(self.control.clock.now() + timeout, self.poll()).await.unwrap_or_else(|| {
             let text = format!(
                 "{partition}: the records before offset {end} have not arrived within \

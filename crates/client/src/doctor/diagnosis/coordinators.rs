@@ -173,7 +173,9 @@ impl<'a> Diagnosis<'a> {
             }
             return Lookup::NoInternalTopic;
         }
-        let (mut found, mut loading, mut unknown) = (None, None, None);
+        let mut found = None;
+        let mut loading = None;
+        let mut unknown = None;
         for broker in &self.brokers {
             match self.broker_details.get(broker).and_then(|details| response_of(details)) {
                 Some(Coordination::Coordinator(state)) => {
@@ -441,8 +443,8 @@ impl<'a> Diagnosis<'a> {
                 between brokers";
             self.add(Severity::Fault, FindingCode::CoordinatorUnavailable, item, detail.to_owned());
         }
-        let (producer, settings) =
-            (&self.setup.clients.producer, self.settings_of(lookup.coordinator()));
+        let producer = &self.setup.clients.producer;
+        let settings = self.settings_of(lookup.coordinator());
         let timeout = producer.transaction_timeout.as_millis();
         let known = settings.clone().ok();
         if let Some(settings) = known {

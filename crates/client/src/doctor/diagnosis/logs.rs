@@ -25,7 +25,8 @@ impl<'a> Diagnosis<'a> {
         let severity = fault_if(
             self.setup.clients.member.consumer.isolation_level == IsolationLevel::ReadCommitted,
         );
-        let (mut unknown, mut last_reason) = (Vec::new(), "");
+        let mut unknown = Vec::new();
+        let mut last_reason = "";
         for (id, details) in self.broker_details.clone() {
             let logs = match &details.logs {
                 Ok(logs) => logs,
@@ -196,7 +197,8 @@ impl<'a> Diagnosis<'a> {
     /// The doctor does not know the application's records, so it names the rules of a topic as not
     /// checked. But a user who sets max.request.size probably has records of that size.
     pub(super) fn check_records(&mut self) {
-        let (setup, producer) = (self.setup, &self.setup.clients.producer);
+        let setup = self.setup;
+        let producer = &self.setup.clients.producer;
         if producer.is_max_request_size_set && producer.max_request_size < SMALLEST_BATCH {
             let item = format!("max.request.size={}", producer.max_request_size);
             let detail = format!("even the smallest batch has {SMALLEST_BATCH} bytes");
@@ -219,7 +221,8 @@ impl<'a> Diagnosis<'a> {
             else {
                 continue;
             };
-            let (item, detail) = (format!("topic {topic}"), format!("max.message.bytes={limit}"));
+            let item = format!("topic {topic}");
+            let detail = format!("max.message.bytes={limit}");
             if limit < SMALLEST_BATCH {
                 self.add(Severity::Fault, FindingCode::RecordSizeLimit, item, detail);
             } else if producer.is_max_request_size_set && limit < producer.max_request_size {

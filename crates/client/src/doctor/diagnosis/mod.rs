@@ -508,7 +508,8 @@ impl<'a> Diagnosis<'a> {
                 (state.leader_epoch, is_leader, state.leader.is_some(), state.isr_size)
             });
             let Some((_, newest)) = newest else { continue };
-            let (partition, mut leaders) = (format!("{name}-{index}"), BTreeSet::new());
+            let partition = format!("{name}-{index}");
+            let mut leaders = BTreeSet::new();
             for (member, state) in states() {
                 if (0..newest.leader_epoch).contains(&state.leader_epoch) {
                     self.add_stale(
@@ -550,7 +551,8 @@ impl<'a> Diagnosis<'a> {
         min_isr: Option<usize>,
     ) {
         self.partitions += 1;
-        let (replicas, in_sync) = (state.replicas.len(), state.isr_size);
+        let replicas = state.replicas.len();
+        let in_sync = state.isr_size;
         let configured = min_isr.unwrap_or(1);
         let required = self.required_in_sync(configured, replicas);
         let is_used = self.setup.uses_topic(topic);
@@ -602,7 +604,8 @@ impl<'a> Diagnosis<'a> {
     }
 
     fn check_rights(&mut self) {
-        let (setup, details) = (self.setup, self.details());
+        let setup = self.setup;
+        let details = self.details();
         for (index, topic) in setup.topics.iter().enumerate() {
             let mut lacks = |severity, right| {
                 self.add(

@@ -113,7 +113,8 @@ impl<'a> BatchLoop<'a> {
         if let Some(result) = self.batcher.result() {
             return Poll::Ready(ControlFlow::Break(result));
         }
-        let (now, handle) = (self.readers.now(), &self.readers.control.handle);
+        let now = self.readers.now();
+        let handle = &self.readers.control.handle;
         // After a freeze of the process, no call starts until the coordinator has confirmed the
         // membership (behaviour consumer_98).
         if handle.is_readable(now) {
@@ -136,7 +137,8 @@ impl<'a> BatchLoop<'a> {
         limits: CallLimits,
         mut shutdown: Pin<&mut Option<impl Future>>,
     ) -> BatchOutcome {
-        let (mut pool, mut blocked) = (TaskPool::new(), BlockedTime::without_warnings());
+        let mut pool = TaskPool::new();
+        let mut blocked = BlockedTime::without_warnings();
         let mut began_at = self.readers.now();
         let mut timer = HandlerTimer::start(began_at, &blocked);
         if let Some(outcome) = pool.start(TASK, call) {

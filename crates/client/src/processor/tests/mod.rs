@@ -110,7 +110,8 @@ impl Play {
     fn new(rules: Rules, keys: &str) -> Self {
         let mut scheduler = Scheduler::new(rules, Arc::default(), 1);
         let reader = assign(&mut scheduler, 0);
-        let (now, tasks) = (Instant::ORIGIN, BTreeMap::new());
+        let now = Instant::ORIGIN;
+        let tasks = BTreeMap::new();
         let mut play = Self {
             scheduler,
             reader,
@@ -689,7 +690,8 @@ fn processor_13_wait_for_a_dependency_lasts_as_long_as_its_call() {
 #[test]
 fn processor_13_calls_that_overlap_end_together() {
     use crate::dependency::dependency;
-    let (down, rejected) = (HandlerError::from("down"), HandlerError::permanent("rejected"));
+    let down = HandlerError::from("down");
+    let rejected = HandlerError::permanent("rejected");
     for (result, end) in
         [(Ok(()), CallEnd::Answer), (Err(down), CallEnd::Error), (Err(rejected), CallEnd::Answer)]
     {

@@ -131,7 +131,8 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 self.scheduler.complete_task(id, TaskOutcome::Written(Ok(())), self.instant());
                 continue;
             };
-            let (partition, offset) = (record.partition as usize, record.offset);
+            let partition = record.partition as usize;
+            let offset = record.offset;
             let call = Call {
                 partition,
                 offset,

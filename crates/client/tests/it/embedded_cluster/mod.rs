@@ -180,7 +180,8 @@ async fn connections_41_no_record_is_written_to_another_cluster() -> TestResult 
         cluster.create_topic("orders", 2, 1).await?;
     }
     let led_by = |id| (0..2).find(|partition| cluster.leader("orders", *partition) == Some(id));
-    let (healthy, misrouted) = (led_by(1).ok_or("no leader")?, led_by(2).ok_or("no leader")?);
+    let healthy = led_by(1).ok_or("no leader")?;
+    let misrouted = led_by(2).ok_or("no leader")?;
     let bootstrap = cluster.bootstrap();
     let producer = Producer::builder(bootstrap.split(',').next().ok_or("no address")?)
         .set("request.timeout.ms", "3000")

@@ -67,7 +67,8 @@ async fn acknowledged_records_keep_their_order_per_key() -> TestResult {
             Producer::builder(broker.bootstrap()).set("compression.type", codec).build()?;
         let mut deliveries = Vec::new();
         for i in 0..5_000 {
-            let (key, value) = (format!("key-{}", i % 7), format!("value {i} of {codec}"));
+            let key = format!("key-{}", i % 7);
+            let value = format!("value {i} of {codec}");
             deliveries.push((
                 key.clone(),
                 producer.send(Record::to("orders").key(&key).value(&value)).await?,

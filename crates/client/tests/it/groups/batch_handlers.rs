@@ -110,7 +110,8 @@ impl Drop for DropSignal<'_> {
 async fn batches_01_batches_span_partitions_in_order_and_the_last_one_ends_at_its_wait()
 -> TestResult {
     let fixture = Fixture::start(3, 0..90).await?;
-    let (done, batches) = (Notify::new(), RefCell::new(Vec::new()));
+    let done = Notify::new();
+    let batches = RefCell::new(Vec::new());
     let processor = fixture.processor(40)?.max_wait(Duration::from_secs(2));
     let run = processor.run_until(done.notified(), async |records| {
         batches.borrow_mut().push(numbers_of(&records)?);
@@ -169,13 +170,15 @@ async fn check_that_rebalance_and_shutdown_repeat_nothing(
     value: &str,
 ) -> TestResult {
     let fixture = Fixture::start(4, 0..40).await?;
-    let (stored, stop) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Semaphore::new(0)));
+    let stored = Arc::new(Mutex::new(Vec::new()));
+    let stop = Arc::new(Semaphore::new(0));
     let start = || {
         let mut member = fixture.member().auto_commit(false).set(setting, value);
         if setting != "group.protocol" {
             member = member.set("heartbeat.interval.ms", "50");
         }
-        let (processor, stored) = (batches_of(member, 1_000)?, Arc::clone(&stored));
+        let processor = batches_of(member, 1_000)?;
+        let stored = Arc::clone(&stored);
         let control = processor.control();
         let run = processor.run_until(Arc::clone(&stop).acquire_owned(), move |records| {
             let stored = Arc::clone(&stored);
@@ -247,7 +250,8 @@ async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_m
 {
     let fixture = Fixture::start(2, 0..10).await?;
     let member = || fixture.member().set("group.protocol", "consumer");
-    let (called, batches) = (Semaphore::new(0), RefCell::new(Vec::new()));
+    let called = Semaphore::new(0);
+    let batches = RefCell::new(Vec::new());
     let processor = batches_of(member(), 10)?.drain_timeout(Duration::from_millis(50));
     let done = Notify::new();
     let run = processor.run_until(done.notified(), async |records| {
@@ -282,8 +286,10 @@ async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_m
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_04_lost_partition_cancels_the_call_and_its_records_come_again() -> TestResult {
     let fixture = Fixture::start(1, 0..10).await?;
-    let (called, dropped, done, batches) =
-        (Notify::new(), Notify::new(), Notify::new(), RefCell::new(Vec::new()));
+    let called = Notify::new();
+    let dropped = Notify::new();
+    let done = Notify::new();
+    let batches = RefCell::new(Vec::new());
     let member = fixture.member().set("client.id", "sink").set("heartbeat.interval.ms", "50");
     // This drain timeout is longer than the test waits, so only the loss can end the call.
     let processor = batches_of(member, 10)?.drain_timeout(LIMIT + Duration::from_secs(30));
@@ -322,7 +328,9 @@ async fn batches_05_outage_repeats_the_records_and_keeps_the_membership() -> Tes
     consumer.subscribe(["t"])?;
     let processor =
         consumer.process_batches().max_records(10).max_wait(LIMIT).retry(QUICK_RETRY.attempts(1));
-    let (control, done, calls) = (processor.control(), Notify::new(), RefCell::new(Vec::new()));
+    let control = processor.control();
+    let done = Notify::new();
+    let calls = RefCell::new(Vec::new());
     let run = processor.dead_letter(&fixture.producer, "dlq").run_until(
         done.notified(),
         async |records| {
@@ -350,7 +358,8 @@ async fn batches_05_outage_repeats_the_records_and_keeps_the_membership() -> Tes
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_05_timeout_in_a_dependency_halves_the_batch_and_blames_no_record() -> TestResult {
     let fixture = Fixture::start(1, 0..4).await?;
-    let (done, batches) = (Notify::new(), RefCell::new(Vec::new()));
+    let done = Notify::new();
+    let batches = RefCell::new(Vec::new());
     let processor = fixture
         .processor(4)?
         .retry(QUICK_RETRY.attempts(1))
@@ -375,7 +384,8 @@ async fn batches_06_each_good_record_is_stored_once_and_each_bad_one_is_a_dead_l
 {
     const BAD: [i32; 4] = [0, 77, 78, 199];
     let fixture = Fixture::start(2, 0..200).await?;
-    let (called, stored) = (Notify::new(), RefCell::new(Vec::new()));
+    let called = Notify::new();
+    let stored = RefCell::new(Vec::new());
     let processor = fixture
         .processor(200)?
         .retry(QUICK_RETRY.attempts(2))
@@ -414,7 +424,8 @@ async fn batches_06_each_good_record_is_stored_once_and_each_bad_one_is_a_dead_l
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_12_error_that_names_its_record_spares_the_search() -> TestResult {
     let fixture = Fixture::start(1, 0..16).await?;
-    let (called, sizes) = (Notify::new(), RefCell::new(Vec::new()));
+    let called = Notify::new();
+    let sizes = RefCell::new(Vec::new());
     let processor = fixture.processor(16)?.dead_letter(&fixture.producer, "dlq");
     let run = processor.run_until(called.notified(), async |batch| {
         called.notify_one();

@@ -69,7 +69,8 @@ struct BatchingMember {
 impl BatchingMember {
     async fn start(broker: &Broker, builder: GroupConsumerBuilder) -> Fallible<Self> {
         produce(broker, 2, 0..10).await?;
-        let (batch, (sender, writes)) = (SharedBatch::default(), mpsc::unbounded_channel());
+        let batch = SharedBatch::default();
+        let (sender, writes) = mpsc::unbounded_channel();
         let listener = FlushOnRevoke { batch: Arc::clone(&batch), writes: sender };
         let mut consumer =
             builder.set("group.protocol", "consumer").rebalance_listener(listener).build()?;

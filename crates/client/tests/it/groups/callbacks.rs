@@ -47,8 +47,8 @@ async fn consumer_50_older_instance_is_fenced_and_cannot_commit() -> TestResult 
     produce(&broker, 1, 0..1).await?;
     let instance = || member(&broker).set("group.instance.id", "i").auto_commit(false);
     let listener = Listener { start: StartAt::Beginning, events: Arc::default() };
-    let (mut older, mut newer) =
-        (instance().rebalance_listener(listener).build()?, instance().build()?);
+    let mut older = instance().rebalance_listener(listener).build()?;
+    let mut newer = instance().build()?;
     for consumer in [&mut older, &mut newer] {
         consumer.subscribe(["t"])?;
         read(consumer, 1).await?;
@@ -159,7 +159,8 @@ async fn consumer_92_panic_of_a_callback_reaches_the_next_poll() -> TestResult {
 
 #[test]
 fn consumer_92_callback_of_an_ended_runtime_runs_again() -> TestResult {
-    let (lasting, ending) = (tokio::runtime::Runtime::new()?, tokio::runtime::Runtime::new()?);
+    let lasting = tokio::runtime::Runtime::new()?;
+    let ending = tokio::runtime::Runtime::new()?;
     let (broker, _dir) = lasting.block_on(broker(1))?;
     lasting.block_on(produce(&broker, 1, 0..1))?;
     let listener = SlowListener::new();

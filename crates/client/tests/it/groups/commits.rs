@@ -155,7 +155,8 @@ async fn consumer_02_subscription_that_returns_gives_the_last_poll_back() -> Tes
 #[tokio::test]
 async fn consumer_82_call_that_does_not_fit_the_mode_is_refused() -> TestResult {
     let consumer = Consumer::builder("localhost:1").group("g").build()?;
-    let (control, record) = (consumer.control(), milena::ConsumerRecord::new("t", 0, 0));
+    let control = consumer.control();
+    let record = milena::ConsumerRecord::new("t", 0, 0);
     let error = consumer.store(&record).expect_err("polls mark the records");
     assert!(error.to_string().contains("enable.auto.offset.store=false"), "{error}");
     #[cfg(feature = "processor")]
@@ -181,7 +182,8 @@ async fn consumer_82_processor_starts_at_the_first_unhandled_record() -> TestRes
         produce(&broker, 1, 0..20).await?;
         let (consumer, _) =
             in_second_poll(member(&broker).set("enable.auto.offset.store", marks_by_poll)).await?;
-        let (first_offset, has_started) = (std::sync::OnceLock::new(), tokio::sync::Notify::new());
+        let first_offset = std::sync::OnceLock::new();
+        let has_started = tokio::sync::Notify::new();
         let handler = |record: milena::ConsumerRecord| {
             first_offset.get_or_init(|| record.offset);
             has_started.notify_one();

@@ -51,7 +51,8 @@ async fn committed(control: &GroupControl) -> milena::Result<Option<i64>> {
 /// Both kinds of consumers have these calls, but no common trait.
 macro_rules! check_controls {
     ($consumer:ident, $base:ident) => {{
-        let (control, other) = ($consumer.control(), TopicPartition::new("t", 2));
+        let control = $consumer.control();
+        let other = TopicPartition::new("t", 2);
         assert_eq!($consumer.partitions_for("t").await?.len(), 2);
         let offsets =
             $consumer.offsets_for([(first(), StartAt::End), (second(), StartAt::Tail(2))]).await?;
@@ -164,7 +165,8 @@ async fn each_way_to_commit_reaches_the_coordinator() -> TestResult {
     let mut consumer =
         member(&broker).auto_commit(false).set("enable.auto.offset.store", "false").build()?;
     consumer.assign([(first(), StartAt::Beginning)])?;
-    let (control, records) = (consumer.control(), polled(consumer.poll()).await?);
+    let control = consumer.control();
+    let records = polled(consumer.poll()).await?;
     consumer.commit_record(&records[1]).await?;
     assert_eq!(committed(&control).await?, Some(2));
     control.rewind()?;
@@ -241,9 +243,10 @@ async fn invalid_subscriptions_are_refused() -> TestResult {
 #[tokio::test]
 async fn dropped_client_ends_its_driver() -> TestResult {
     let builder = || Consumer::builder("localhost:1");
-    let (consumer, member) = (builder().build()?, builder().group("g").build()?);
-    let (worker, producer) =
-        (builder().share_group("q").build()?, Producer::builder("localhost:1").build()?);
+    let consumer = builder().build()?;
+    let member = builder().group("g").build()?;
+    let worker = builder().share_group("q").build()?;
+    let producer = Producer::builder("localhost:1").build()?;
     let watches = [consumer.metadata(), member.metadata(), worker.metadata(), producer.metadata()];
     let _controls = (consumer.control(), member.control(), worker.control());
     drop((consumer, member, worker, producer));

@@ -52,7 +52,8 @@ fn start(
     number: usize,
     record: &watch::Sender<GroupRecord>,
 ) -> (oneshot::Sender<()>, JoinHandle<milena::Result<()>>) {
-    let (record, (stop, mut stopped)) = (record.clone(), oneshot::channel());
+    let record = record.clone();
+    let (stop, mut stopped) = oneshot::channel();
     let task = tokio::spawn(async move {
         let mut consumer = builder
             .auto_commit(false)
@@ -150,8 +151,8 @@ async fn consumer_75_classic_member_of_a_kip_848_group_may_skip_epochs() -> Test
     classic.subscribe(["t"])?;
     let mut partitions = classic.into_partitions();
     let reader = partitions.next().await?.ok_or("closed")?;
-    let (control, before) =
-        (partitions.control(), partitions.control().group_metadata().generation);
+    let control = partitions.control();
+    let before = partitions.control().group_metadata().generation;
     join()?;
     join()?;
     wait_until(|| control.group_metadata().generation >= before + 2).await?;

@@ -119,7 +119,8 @@ async fn group_continues_at_its_committed_offsets() -> TestResult {
 async fn members_share_the_partitions() -> TestResult {
     let (broker, _dir) = broker(4).await?;
     let strategy = ("partition.assignment.strategy", "cooperative-sticky");
-    let (seen, mut tasks) = (Arc::new(Mutex::new(BTreeMap::new())), Vec::new());
+    let seen = Arc::new(Mutex::new(BTreeMap::new()));
+    let mut tasks = Vec::new();
     let mut controls = Vec::new();
     for _ in 0..2 {
         let mut consumer = member(&broker).set(strategy.0, strategy.1).build()?;

@@ -30,7 +30,8 @@ async fn processor_01_dropped_run_commits_no_unfinished_record() -> TestResult {
     let consumer = subscribed(
         member(&broker).set("auto.commit.interval.ms", "1").set("max.poll.records", "1"),
     )?;
-    let (control, finished) = (consumer.control(), Semaphore::new(0));
+    let control = consumer.control();
+    let finished = Semaphore::new(0);
     let run = consumer.process(Order::Unordered).run(async |record| {
         if record.offset == 4 {
             pending::<()>().await;
@@ -60,7 +61,8 @@ async fn processor_01_last_commit_passes_the_markers_of_transactions() -> TestRe
     let builder =
         Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let consumer = subscribed(builder.set("isolation.level", "read_committed").auto_commit(false))?;
-    let (control, handled) = (consumer.control(), Mutex::new(Vec::new()));
+    let control = consumer.control();
+    let handled = Mutex::new(Vec::new());
     let is_done =
         || control.position(&first()) == Some(4) && !handled.lock().expect("no panic").is_empty();
     let run = consumer.process(Order::ByKey).run_until(wait_until(is_done), async |record| {
@@ -84,8 +86,8 @@ async fn processor_01_last_commit_passes_the_markers_of_transactions() -> TestRe
 async fn processor_02_handler_that_never_rests_holds_up_no_other() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..20).await?;
-    let (finished, processor) =
-        (Semaphore::new(0), subscribed(member(&broker))?.process(Order::Unordered));
+    let finished = Semaphore::new(0);
+    let processor = subscribed(member(&broker))?.process(Order::Unordered);
     let run = processor.concurrency(2).drain_timeout(Duration::ZERO).run_until(
         finished.acquire_many(19),
         async |record| {
@@ -112,7 +114,8 @@ async fn processor_02_handler_that_never_rests_holds_up_no_other() -> TestResult
 async fn processor_03_full_partition_stops_no_other() -> TestResult {
     let (broker, _dir) = broker(2).await?;
     produce(&broker, 2, 0..200).await?;
-    let (calls, finished) = (Mutex::new([0, 0]), Semaphore::new(0));
+    let calls = Mutex::new([0, 0]);
+    let finished = Semaphore::new(0);
     let processor = subscribed(member(&broker))?.process(Order::Unordered).max_waiting_records(5);
     let run = processor.drain_timeout(Duration::ZERO).run_until(
         finished.acquire_many(104),
@@ -137,9 +140,12 @@ async fn processor_04_rebalance_and_shutdown_repeat_nothing() -> TestResult {
     let (broker, _dir) = broker(2).await?;
     produce(&broker, 2, 0..200).await?;
     let seen = Arc::new(Mutex::new(Vec::new()));
-    let (permits, stop) = (Arc::new(Semaphore::new(20)), Arc::new(Semaphore::new(0)));
+    let permits = Arc::new(Semaphore::new(20));
+    let stop = Arc::new(Semaphore::new(0));
     let start = |consumer: GroupConsumer| {
-        let (seen, permits, stop) = (Arc::clone(&seen), Arc::clone(&permits), Arc::clone(&stop));
+        let seen = Arc::clone(&seen);
+        let permits = Arc::clone(&permits);
+        let stop = Arc::clone(&stop);
         tokio::spawn(async move {
             let processor = consumer.process(Order::Unordered).concurrency(8).drain_timeout(LIMIT);
             let run = processor.run_until(stop.acquire(), async |record| {
@@ -220,14 +226,15 @@ async fn processor_07_dead_letter_has_the_headers_of_kafka() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     Admin::new(broker.bootstrap())?.create_topic(NewTopic::new("dlq").partitions(1)).await?;
     let producer = Producer::builder(broker.bootstrap()).build()?;
-    let (own, sent_at) =
-        ([Header::new("own", "1")], std::time::SystemTime::now() - Duration::from_secs(3_600));
+    let own = [Header::new("own", "1")];
+    let sent_at = std::time::SystemTime::now() - Duration::from_secs(3_600);
     let sent = producer
         .send(Record::to("t").key("k").value("v").headers(&own).timestamp(sent_at))
         .await?
         .await?;
     let consumer = subscribed(member(&broker))?;
-    let (control, failed) = (consumer.control(), Notify::new());
+    let control = consumer.control();
+    let failed = Notify::new();
     let processor =
         consumer.process(Order::ByKey).dead_letter(&producer, "dlq").drain_timeout(LIMIT);
     let run = processor.run_until(failed.notified(), async |_| {
@@ -313,7 +320,8 @@ async fn processor_17_outage_of_the_output_topic_writes_each_output_once() -> Te
     producer.partitions_for("out").await?;
     let leader = output.leader("out", 0).ok_or("no leader")?;
     output.pause(leader)?;
-    let (hangs, finished) = (Semaphore::new(0), Semaphore::new(0));
+    let hangs = Semaphore::new(0);
+    let finished = Semaphore::new(0);
     let processor =
         subscribed(member(&broker))?.process(Order::Unordered).drain_timeout(Duration::ZERO);
     let run = processor.handler_timeout(Duration::from_millis(10)).run_until(
@@ -435,7 +443,8 @@ async fn processor_11_reader_learns_of_its_revocation_without_a_poll() -> TestRe
     let (broker, _dir) = broker(1).await?;
     let mut partitions = subscribed(member(&broker))?.into_partitions();
     let reader = partitions.next().await?.ok_or("closed")?;
-    let (mut revoked, mut lost) = (pin!(reader.revoked()), pin!(reader.lost()));
+    let mut revoked = pin!(reader.revoked());
+    let mut lost = pin!(reader.lost());
     assert!(timeout(Duration::ZERO, &mut revoked).await.is_err());
     let mut other = subscribed(member(&broker))?;
     let joining = tokio::spawn(async move { other.poll().await });

@@ -17,7 +17,8 @@ async fn consumer_08_cancelled_polls_lose_no_record() -> TestResult {
     produce(&broker, 1, 0..100).await?;
     let mut consumer = member(&broker).set("max.poll.records", "7").build()?;
     consumer.subscribe(["t"])?;
-    let (mut offsets, deadline) = (Vec::new(), std::time::Instant::now() + LIMIT);
+    let mut offsets = Vec::new();
+    let deadline = std::time::Instant::now() + LIMIT;
     while offsets.len() < 100 && std::time::Instant::now() < deadline {
         if let Poll::Ready(records) =
             pin!(consumer.poll()).poll(&mut Context::from_waker(Waker::noop()))
@@ -72,7 +73,8 @@ async fn consumer_11_stream_commits_seeks_and_pauses_by_record() -> TestResult {
     produce(&broker, 1, 0..10).await?;
     let mut consumer = member(&broker).build()?;
     consumer.subscribe(["t"])?;
-    let (control, mut stream) = (consumer.control(), consumer.stream());
+    let control = consumer.control();
+    let mut stream = consumer.stream();
     let mut next =
         async |limit| Some(tokio::time::timeout(limit, stream.next()).await.ok()??.ok()?.offset);
     assert_eq!([next(LIMIT).await, next(LIMIT).await], [Some(0), Some(1)]);

@@ -107,8 +107,8 @@ async fn transactions_12_refused_record_prevents_the_commit() -> TestResult {
 async fn transactions_15_offsets_count_only_after_the_commit() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
-    let (mut consumer, mut producer) =
-        (subscribed(member(&broker))?, producer(&broker, "a").await?);
+    let mut consumer = subscribed(member(&broker))?;
+    let mut producer = producer(&broker, "a").await?;
     let control = consumer.control();
     for expected in [None, Some(3)] {
         assert_eq!(read(&mut consumer, 3).await?, [0, 1, 2]);
@@ -133,7 +133,8 @@ async fn transactions_15_offsets_of_partition_readers_are_refused() -> TestResul
     let mut partitions = subscribed(member(&broker))?.into_partitions();
     let mut reader = timeout(LIMIT, partitions.next()).await??.ok_or("closed")?;
     assert!(timeout(LIMIT, reader.poll()).await??.is_some());
-    let (control, mut producer) = (partitions.control(), producer(&broker, "a").await?);
+    let control = partitions.control();
+    let mut producer = producer(&broker, "a").await?;
     let mut transaction = producer.begin().await?;
     let error = transaction.send_offsets(&control).await.unwrap_err();
     assert!(error.to_string().contains("partition readers"), "{error}");
@@ -166,8 +167,8 @@ async fn transactions_16_seek_is_part_of_the_transaction() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let consumer = subscribed(member(&broker).set("max.poll.records", "1"))?;
-    let (control, mut session) =
-        (consumer.control(), TransactSession::new(consumer, producer(&broker, "a").await?)?);
+    let control = consumer.control();
+    let mut session = TransactSession::new(consumer, producer(&broker, "a").await?)?;
     let batch = copy(&mut session).await?;
     control.seek(&first(), StartAt::Offset(2))?;
     drop(batch);
@@ -234,10 +235,8 @@ async fn transactions_16_unsafe_consumer_is_refused() -> TestResult {
         )
         .is_err()
     );
-    let (consumer, mut producer) = (
-        member(&broker).set("isolation.level", "read_committed").build()?,
-        producer(&broker, "a").await?,
-    );
+    let consumer = member(&broker).set("isolation.level", "read_committed").build()?;
+    let mut producer = producer(&broker, "a").await?;
     let of_offsets = producer.begin().await?.send_offsets(&consumer).await.unwrap_err();
     for error in [of_offsets, TransactSession::new(consumer, producer).unwrap_err()] {
         assert!(error.to_string().contains("enable.auto.commit=false"), "{error}");

@@ -119,8 +119,8 @@ async fn reach_3_dead_bootstrap_host_does_not_delay_the_first_record() -> TestRe
 
 /// Waits until a client connects to the dead host and sends a request.
 async fn connection_to(dead: &TcpListener) -> Result<TcpStream, Error> {
-    let (until, mut ticks) =
-        (Instant::now() + LIMIT, tokio::time::interval(Duration::from_millis(2)));
+    let until = Instant::now() + LIMIT;
+    let mut ticks = tokio::time::interval(Duration::from_millis(2));
     loop {
         match dead.accept() {
             Ok((stream, _)) => return Ok(stream),
@@ -171,7 +171,8 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
     let epochs_before = epochs();
 
     let observer = Observer::of(&cluster, "observed")?;
-    let (mut sent, mut responses) = (20, Vec::new());
+    let mut sent = 20;
+    let mut responses = Vec::new();
     for stall in 0..12 {
         // Send single records with quick answers, until the client suspects slow answers again.
         for number in sent..sent + 20 {
@@ -193,7 +194,8 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
         cluster.resume(SLOW)?;
         all_acknowledged(in_flight).await?;
         sent += 50;
-        let (answered, allowed) = (observer.take(), steps(begun.elapsed()));
+        let answered = observer.take();
+        let allowed = steps(begun.elapsed());
         let asked = answered.iter().filter(|response| response.is_metadata()).count();
         assert!(asked > 0, "the client has not noticed the stall");
         assert!(asked <= allowed, "{asked} metadata requests in the time of {allowed}");
@@ -219,7 +221,8 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
     cluster.shutdown().await?;
     for (partition, leader) in ALL.zip(leaders) {
         let batches = batches(dir.path(), leader.ok_or("no leader")?, partition)?;
-        let (mut next, first) = (0, *batches.first().ok_or("no batch")?);
+        let mut next = 0;
+        let first = *batches.first().ok_or("no batch")?;
         for batch in batches {
             let epochs = |batch: &BatchHeader| (batch.producer_epoch, batch.partition_leader_epoch);
             assert_eq!((batch.base_sequence, epochs(&batch)), (next, epochs(&first)), "{batch:?}");

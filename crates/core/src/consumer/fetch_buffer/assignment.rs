@@ -137,7 +137,8 @@ impl FetchBuffer {
     ) -> Option<StartAt> {
         self.with(|state| {
             let buffered = state.restart(partition)?;
-            let (id, discarded) = (buffered.id, buffered.offsets().deferred_seek());
+            let id = buffered.id;
+            let discarded = buffered.offsets().deferred_seek();
             buffered.start =
                 buffered.offsets().rewound(id, has_auto_commit).unwrap_or(buffered.start);
             discarded
@@ -251,7 +252,8 @@ impl BufferState {
 
     pub(super) fn seek(&mut self, partition: &TopicPartition, start: StartAt) {
         let Some(buffered) = self.restart(partition) else { return };
-        let (id, topic_id) = (buffered.id, buffered.owned_topic_id);
+        let id = buffered.id;
+        let topic_id = buffered.owned_topic_id;
         buffered.start = FetchStart::At(start);
         buffered.offsets().sought(id, start, topic_id);
         // The `TransactSession` has to commit this start offset before it returns records.
@@ -279,7 +281,8 @@ impl BufferState {
 
     fn restart(&mut self, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
         let buffered = self.clear(partition)?;
-        (buffered.health, buffered.log) = (PartitionHealth::Good, LogBounds::default());
+        buffered.health = PartitionHealth::Good;
+        buffered.log = LogBounds::default();
         Some(buffered)
     }
 }

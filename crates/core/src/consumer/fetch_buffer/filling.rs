@@ -37,8 +37,10 @@ impl FetchBuffer {
             buffered.health = PartitionHealth::Good;
             buffered.log.start_offset = fetched.log_start_offset;
             buffered.log.high_watermark = Some(fetched.high_watermark);
-            let (was_empty, has_batches) = (!buffered.has_unread(), !fetched.batches.is_empty());
-            let (end, memory) = (fetched.next_offset, fetched.memory());
+            let was_empty = !buffered.has_unread();
+            let has_batches = !fetched.batches.is_empty();
+            let end = fetched.next_offset;
+            let memory = fetched.memory();
             if has_batches {
                 buffered.unread.push(node, fetched, &self.config);
             }

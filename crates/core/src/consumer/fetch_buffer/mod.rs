@@ -285,7 +285,8 @@ impl BufferState {
         self.drop_queue(partition);
         let buffered = self.partitions.get_mut(partition)?;
         buffered.end_lease();
-        (buffered.id, buffered.unread) = (self.last_id.advance(), UnreadRecords::default());
+        buffered.id = self.last_id.advance();
+        buffered.unread = UnreadRecords::default();
         Some(buffered)
     }
 }

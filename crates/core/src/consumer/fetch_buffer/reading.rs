@@ -210,7 +210,8 @@ impl BufferState {
         if buffered.unread.current.take().is_some() && is_shared {
             return None;
         }
-        let (id, received) = (buffered.id, buffered.unread.pop()?);
+        let id = buffered.id;
+        let received = buffered.unread.pop()?;
         buffered.unread.is_verifying = received.batches().is_some();
         buffered.unread.current_node =
             if let BufferedItem::Batches(node, _) = received { node } else { NodeId::MIN };

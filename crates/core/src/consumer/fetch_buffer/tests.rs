@@ -91,7 +91,8 @@ fn consumer_23_one_poll_returns_several_small_responses() {
 #[test]
 fn consumer_21_broker_with_much_unread_waits_until_half_is_read() {
     let (buffer, [id, _]) = buffer();
-    let (size, driver) = (fetched(0, 0).memory(), Signal::default());
+    let size = fetched(0, 0).memory();
+    let driver = Signal::default();
     for (count, offset) in (0..4).enumerate() {
         assert_eq!(buffer.room(1, 1), Some((16 - count) * size));
         buffer.push(id, 1, fetched(0, offset));
@@ -122,7 +123,8 @@ fn consumer_21_slow_readers_stay_within_both_limits() {
     );
     buffer.assign([0, 1, 2].map(|id| (partition(id), StartAt::Offset(0))).into());
     assert!(buffer.is_behind(&partition(2), 1), "the broker's share is full");
-    let (driver, mut cx) = (Signal::default(), Context::from_waker(Waker::noop()));
+    let driver = Signal::default();
+    let mut cx = Context::from_waker(Waker::noop());
     assert!(buffer.poll_take(Some(&partition(2)), &driver, &mut cx).is_pending() && driver.take());
     assert_eq!(fill(buffer.last_id(), 2), 1, "a reader that waits still gets records");
     buffer.seek(&partition(0), StartAt::Beginning);
@@ -180,7 +182,8 @@ fn consumer_94_responses_are_not_copied_at_full_speed() {
     let buffer =
         FetchBuffer::new(&Arc::new(ConsumerConfig { max_poll_records: 100, ..Default::default() }));
     buffer.assign((0..4).map(|id| (partition(id), StartAt::Offset(0))).collect());
-    let (changes, mut addresses) = (buffer.take_changes(), VecDeque::new());
+    let changes = buffer.take_changes();
+    let mut addresses = VecDeque::new();
     for (number, from) in (1..20).zip((0..).step_by(100)) {
         for (name, wanted) in &changes {
             let mut fetched =

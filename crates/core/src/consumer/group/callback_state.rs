@@ -169,7 +169,8 @@ mod tests {
         let of_callback: &[Step] =
             if running.is_some() { &[Succeed, Fail, Interrupt] } else { &[Begin] };
         for &step in of_callback.iter().chain(&[TakeError, Close]) {
-            let (mut state, mut callbacks) = (state.clone(), callbacks.to_vec());
+            let mut state = state.clone();
+            let mut callbacks = callbacks.to_vec();
             match step {
                 Begin => callbacks.push(state.begin(Instant::ORIGIN)),
                 Succeed => state.end(Ok(())),

@@ -152,7 +152,8 @@ impl ClassicMembership {
         self.lifecycle.begin_rebalance(reason, turn);
         let MemberLifecycle { config, topics, owned, .. } = &mut self.lifecycle;
         tracing::info!(group = config.group_id, reason, "joining the group");
-        (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
+        self.phase = ClassicPhase::BeforeJoin;
+        self.join_reason = reason;
         let is_eager = !config.is_cooperative();
         let mut revoked = owned.get().clone();
         revoked.retain(|partition| is_eager || !topics.names().contains(&partition.topic));
@@ -177,8 +178,10 @@ impl ClassicMembership {
     }
 
     fn send_join(&mut self, turn: &mut ConsumerTurn<'_>) {
-        (self.rejoin, self.leader) = (None, None);
-        let (config, member) = (&self.lifecycle.config, &turn.state.group.member);
+        self.rejoin = None;
+        self.leader = None;
+        let config = &self.lifecycle.config;
+        let member = &turn.state.group.member;
         self.successor_check.cancel(turn.client);
         if member.instance_id.is_some() && member.member_id.is_empty() {
             self.successor_check = SuccessorCheck::Due;
@@ -370,7 +373,9 @@ impl ClassicMembership {
         }
         self.heartbeats.cancel(turn.client);
         self.successor_check.cancel(turn.client);
-        (self.phase, self.leader, self.unsynced) = (ClassicPhase::Stable, None, None);
+        self.phase = ClassicPhase::Stable;
+        self.leader = None;
+        self.unsynced = None;
         turn.state.group.is_joining = false;
     }
 
@@ -494,7 +499,8 @@ impl ClassicMembership {
         self.lifecycle.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
         self.lifecycle.retry.next_at =
             self.lifecycle.retry.next_at.min(turn.now + self.rebalance_pause_max());
-        (self.phase, self.join_reason) = (ClassicPhase::BeforeJoin, reason);
+        self.phase = ClassicPhase::BeforeJoin;
+        self.join_reason = reason;
     }
 
     fn fail(&mut self, error: Error, turn: &mut ConsumerTurn<'_>) {

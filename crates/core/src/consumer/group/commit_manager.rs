@@ -157,7 +157,8 @@ impl CommitManager {
                 (None, Some((error, _))) => error.to_string(),
                 (None, None) => "the coordinator has not answered earlier requests".to_owned(),
             };
-            let (waited, cluster) = (turn.now - call.called_at, turn.client.metadata.cluster());
+            let waited = turn.now - call.called_at;
+            let cluster = turn.client.metadata.cluster();
             call.slot.fail(errors::commit_timed_out(waited, &cause, cluster));
         }
     }
@@ -188,7 +189,8 @@ impl CommitManager {
             && !turn.state.buffer.paused().is_empty()
         {
             turn.client.metadata.request_update(RefreshReason::Requested);
-            (self.has_requested_metadata, self.auto_commit_at) = (true, turn.now + REFRESH_TIME);
+            self.has_requested_metadata = true;
+            self.auto_commit_at = turn.now + REFRESH_TIME;
             return OffsetsToCommit::new();
         }
         self.auto_commit_at = if self.is_closing {
@@ -284,8 +286,9 @@ impl CommitManager {
             UnsentRequest::new(request, deadline),
             turn.now,
         );
-        let (member, ends_release, was_joining) =
-            (group.member.clone(), group.released.is_some(), group.is_joining);
+        let member = group.member.clone();
+        let ends_release = group.released.is_some();
+        let was_joining = group.is_joining;
         self.in_flight = Some(CommitInFlight {
             token,
             member,

@@ -106,7 +106,8 @@ impl ConsumerMembership {
         }
         turn.state.group.member.member_id.clone_from(&self.member_id);
         turn.state.group.member.generation = JOINING;
-        (self.reconciliation, self.unsent) = (Reconciliation::default(), UnsentFields::ALL);
+        self.reconciliation = Reconciliation::default();
+        self.unsent = UnsentFields::ALL;
         tracing::info!(group = self.lifecycle.config.group_id, "joining the group");
         self.lifecycle.rebalance.fail("the membership is lost", turn);
         self.lifecycle.begin_rebalance("a consumer joins", turn);
@@ -263,7 +264,8 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
         // The member keeps its epoch. If the coordinator still has the member, it sends the
         // assignment again.
         if self.lifecycle.take_session_timeout(turn.now) {
-            (self.reconciliation, self.unsent) = (Reconciliation::default(), UnsentFields::ALL);
+            self.reconciliation = Reconciliation::default();
+            self.unsent = UnsentFields::ALL;
             self.lifecycle.owned.lose(turn);
         }
         let sends_heartbeats = loop {
@@ -356,7 +358,8 @@ struct Reconciliation {
 impl Reconciliation {
     fn set_target(&mut self, assignment: Assignment) {
         self.is_acknowledgement_due |= self.target.as_ref() != Some(&assignment);
-        (self.target, self.compared_in) = (Some(assignment), None);
+        self.target = Some(assignment);
+        self.compared_in = None;
     }
 
     /// Begins the next change, if one is needed. Returns the partitions to revoke, and those to
@@ -375,7 +378,8 @@ impl Reconciliation {
         // The metadata may lack a topic for a while. That must not revoke its partitions.
         let names: BTreeMap<Uuid, &Arc<str>> =
             applied.iter().map(|(id, partition)| (*id, &partition.topic)).collect();
-        let (mut wanted, mut is_complete) = (IdentifiedPartitions::new(), true);
+        let mut wanted = IdentifiedPartitions::new();
+        let mut is_complete = true;
         let unknown_since = self.unknown_topic.take().map_or(now, |(_, since)| since);
         for topic in &self.target.as_ref()?.topic_partitions {
             let id = topic.topic_id;
@@ -399,7 +403,8 @@ impl Reconciliation {
         let revoked = applied.difference(&wanted).map(|(_, partition)| partition.clone()).collect();
         let added =
             wanted.difference(applied).map(|(id, partition)| (partition.clone(), *id)).collect();
-        (self.applying, self.is_acknowledgement_due) = (Some(wanted), false);
+        self.applying = Some(wanted);
+        self.is_acknowledgement_due = false;
         Some((revoked, added))
     }
 
@@ -416,7 +421,8 @@ impl Reconciliation {
         let Some(mut applied) = self.applying.take() else { return false };
         if applied.len() > owned.len() {
             applied.retain(|(_, partition)| owned.contains(partition));
-            (self.retry_at, self.compared_in) = (now + CALLBACK_BACKOFF, None);
+            self.retry_at = now + CALLBACK_BACKOFF;
+            self.compared_in = None;
         }
         self.applied = applied;
         true

@@ -240,8 +240,8 @@ impl GroupChannel {
     /// Hides the fetched records of topics that the application no longer subscribes to.
     pub(super) fn hide_unsubscribed(&self) {
         let state = self.lock();
-        let (selection, version) =
-            (state.subscription.selection.clone(), state.subscription.version);
+        let selection = state.subscription.selection.clone();
+        let version = state.subscription.version;
         drop(state);
         let has_returned = self.buffer.select(version, |topic| {
             selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
@@ -390,7 +390,8 @@ impl GroupChannel {
     pub(super) fn replace_readers(&self, now: Instant) -> Instant {
         let mut state = self.lock();
         let Some(readers) = &mut state.readers else { return Instant::FAR_FUTURE };
-        let (is_due, next_at) = (readers.end_backoffs(now), readers.next_timeout());
+        let is_due = readers.end_backoffs(now);
+        let next_at = readers.next_timeout();
         let waker = state.waker.take_if(|_| is_due);
         drop(state);
         waker.into_iter().for_each(Waker::wake);

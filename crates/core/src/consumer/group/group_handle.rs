@@ -268,7 +268,8 @@ impl GroupHandle {
     pub fn end_poll(&self, now: Instant) {
         let polls = &mut self.channel.lock().polls;
         polls.running = polls.running.saturating_sub(1);
-        (polls.ended_at, polls.stream) = (now, None);
+        polls.ended_at = now;
+        polls.stream = None;
     }
 
     /// Notes that a stream waits in the running poll. When its task is woken, it must call this
@@ -784,7 +785,8 @@ impl GroupHandle {
                 "offsets in a transaction need `enable.auto.commit=false`",
             ));
         }
-        let (mut state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
+        let mut state = self.channel.lock();
+        let buffer = Arc::clone(&self.consumer.buffer);
         // The positions include the last poll of each reader, and other tasks may still work on
         // those records.
         if state.readers.is_some() {
@@ -799,8 +801,8 @@ impl GroupHandle {
                  the rebalance listener: {error}"
             )));
         }
-        let (owned_since, mut positions) =
-            (buffer.last_id(), buffer.positions(PartitionOffsets::uncommitted));
+        let owned_since = buffer.last_id();
+        let mut positions = buffer.positions(PartitionOffsets::uncommitted);
         positions.extend(self.unsaved_starts());
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         if !is_subscribed || state.member.has_generation() {

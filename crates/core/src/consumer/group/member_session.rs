@@ -98,7 +98,8 @@ impl MemberSession {
 
     /// Notes that the session has timed out.
     pub(super) fn expire(&mut self) {
-        (self.timeout_at, self.outage) = (None, OutageCheck::None);
+        self.timeout_at = None;
+        self.outage = OutageCheck::None;
     }
 
     pub(super) fn unanswered_since(&self) -> Option<Instant> {
@@ -142,7 +143,8 @@ impl MemberSession {
     /// next turn is due.
     pub(super) fn end_turn(&mut self, is_in_group: bool, now: Instant) -> (Instant, Instant) {
         if !is_in_group {
-            (self.last_turn, self.check) = (None, FreezeCheck::None);
+            self.last_turn = None;
+            self.check = FreezeCheck::None;
             return (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         }
         self.last_turn = Some(now);

@@ -143,14 +143,17 @@ impl OwnedPartitions {
             self.push_event(RebalanceEvent::Lost, turn);
         }
         self.remove_changing(turn);
-        (self.step, self.to_add) = (None, None);
+        self.step = None;
+        self.to_add = None;
     }
 
     fn remove_changing(&mut self, turn: &mut ConsumerTurn<'_>) {
-        let (removed, group) = (std::mem::take(&mut self.changing), &mut turn.state.group);
+        let removed = std::mem::take(&mut self.changing);
+        let group = &mut turn.state.group;
         self.channel.remove(&removed);
         self.partitions.retain(|partition| !removed.contains(partition));
-        (group.released, group.is_revoking) = (None, false);
+        group.released = None;
+        group.is_revoking = false;
     }
 
     /// Asks the `CommitManager` for the last commit. Returns how long to wait: the coordinator must

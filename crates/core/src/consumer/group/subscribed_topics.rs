@@ -89,7 +89,8 @@ impl SubscribedTopics {
             && let Some(names) = self.resolve(metadata)
         {
             is_changed |= names != self.names;
-            (self.names, self.resolved_for) = (names, Some(metadata.version()));
+            self.names = names;
+            self.resolved_for = Some(metadata.version());
             is_changed |= self.report_errors(metadata, now)
                 && self.config.protocol == GroupProtocol::Consumer;
         }
@@ -104,7 +105,9 @@ impl SubscribedTopics {
         if is_pattern {
             self.selected_in = metadata.request_update(RefreshReason::Requested);
         }
-        (self.selection, self.resolved_for, self.touch_at) = (selection, None, Instant::ORIGIN);
+        self.selection = selection;
+        self.resolved_for = None;
+        self.touch_at = Instant::ORIGIN;
         self.missing = MissingTopics::default();
         self.reported_missing.clear();
     }

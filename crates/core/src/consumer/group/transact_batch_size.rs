@@ -211,8 +211,8 @@ mod tests {
                 for _ in 0..40 {
                     assert!(backlog.transact(|_, _| record_ms).is_none());
                 }
-                let (limit, case) =
-                    (backlog.size.limit(), format!("{setting}: {max} records of {record_ms} ms"));
+                let limit = backlog.size.limit();
+                let case = format!("{setting}: {max} records of {record_ms} ms");
                 assert!(backlog.timeouts <= max.ilog2(), "{case}: {} timeouts", backlog.timeouts);
                 assert!(
                     limit == max || limit.unsigned_abs() * record_ms >= 29_000,

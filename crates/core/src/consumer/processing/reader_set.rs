@@ -164,7 +164,8 @@ impl<W> ReaderSet<W> {
             }
             ReaderEvent::Lost(id) => {
                 let Some(reader) = self.get_mut(id) else { return };
-                (reader.phase, reader.is_revoked) = (ReaderPhase::Done, true);
+                reader.phase = ReaderPhase::Done;
+                reader.is_revoked = true;
             }
             ReaderEvent::Committed(result) => {
                 self.is_commit_in_flight = false;

@@ -47,7 +47,8 @@ impl AcquiredBatches {
         mut ranges: Vec<AcquiredRecords>,
     ) -> Self {
         ranges.sort_by_key(|range| range.first_offset);
-        let (mut next, mut count) = (0, 0);
+        let mut next = 0;
+        let mut count = 0;
         // Drop invalid ranges, because a faulty broker could send ranges that overlap or run
         // backwards.
         ranges.retain_mut(|range| {

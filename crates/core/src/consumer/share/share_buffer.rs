@@ -120,7 +120,8 @@ impl ShareBuffer {
 
     /// Takes the batches for one poll. Only the first ones may exceed `max_records`.
     pub(super) fn take_unread(&mut self, max_records: i64, now: Instant) -> Vec<AcquiredBatches> {
-        let (mut taken, mut count) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut count = 0;
         while self
             .unread
             .front()
@@ -203,13 +204,15 @@ impl PollPace {
             // The estimate rises immediately when the application slows down, but falls only
             // gradually when it speeds up.
             let average = self.time_per_record.map_or(latest, |before| (before * 3 + latest) / 4);
-            (self.time_per_record, self.progressed_at) = (Some(average.max(latest)), now);
+            self.time_per_record = Some(average.max(latest));
+            self.progressed_at = now;
         }
     }
 
     pub(super) fn note_delivery(&mut self, records: usize, now: Instant) {
         self.deliveries += 1;
-        (self.in_hand, self.progressed_at) = (u32::try_from(records).unwrap_or(u32::MAX), now);
+        self.in_hand = u32::try_from(records).unwrap_or(u32::MAX);
+        self.progressed_at = now;
     }
 
     /// Whether the application is known to handle its records and `more` others within `time`.

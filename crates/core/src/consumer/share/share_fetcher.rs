@@ -184,7 +184,8 @@ impl ShareFetcher {
         period: LockPeriod,
         turn: &mut ShareTurn<'_>,
     ) -> Option<AcquiredBatches> {
-        let (session, metadata) = (self.sessions.get_mut(&id)?, &mut turn.client.metadata);
+        let session = self.sessions.get_mut(&id)?;
+        let metadata = &mut turn.client.metadata;
         let partition =
             TopicPartition::new(Arc::clone(metadata.cluster().topic_name(key.0)?), key.1);
         let code = data.error_code;
@@ -248,8 +249,8 @@ fn handle_failure(
     let is_fetch = request.changes.is_some();
     if is_fetch {
         let cause = result.clone().map_or_else(Error::from, Error::from_code);
-        let (streak, broker) =
-            (&mut session.fetch_retry.streak, format_args!("broker {}", session.lane.id));
+        let streak = &mut session.fetch_retry.streak;
+        let broker = format_args!("broker {}", session.lane.id);
         turn.client.warnings().note_failure(streak, Activity::Fetch, broker, cause, turn.now);
         session.fetch_retry.back_off(turn.client.backoff(), turn.now);
     }
@@ -292,7 +293,8 @@ fn handle_acknowledged(
     period: LockPeriod,
     turn: &mut ShareTurn<'_>,
 ) {
-    let (mut ends, mut repeated) = (Vec::new(), Vec::new());
+    let mut ends = Vec::new();
+    let mut repeated = Vec::new();
     for one in acknowledgements {
         match code_of(one.source.key) {
             Some(ErrorCode::NONE) => ends.push((one, Ok(period))),
@@ -324,7 +326,8 @@ fn complete(ends: Vec<AcknowledgementEnd>, turn: &ShareTurn<'_>) {
             .lock()
             .client()
             .record(SensorId::AcknowledgementsFailed, records);
-        let (partition, offset) = (&one.source.partition, one.first);
+        let partition = &one.source.partition;
+        let offset = one.first;
         tracing::warn!(%partition, offset, records, %error, "acknowledgements failed: the records may be redelivered");
     }
     if !ends.is_empty() {
@@ -350,7 +353,8 @@ fn next_timeout(session: &ShareSession, now: Instant) -> Instant {
 
 impl RequestManager<ShareState> for ShareFetcher {
     fn poll(&mut self, turn: &mut ShareTurn<'_>) -> Instant {
-        let (config, now) = (Arc::clone(&turn.state.config), turn.now);
+        let config = Arc::clone(&turn.state.config);
+        let now = turn.now;
         while self.retry_timers.first().is_some_and(|(at, _)| *at <= now) {
             turn.state.changed.extend(self.retry_timers.pop_first().map(|(_, key)| key));
         }
@@ -449,7 +453,8 @@ impl RequestManager<ShareState> for ShareFetcher {
             (&change.change, change.node.lane)
             && let Some(session) = self.sessions.get_mut(&change.node.id)
         {
-            let (node_address, reason) = (Arc::clone(&change.address), Arc::clone(reason));
+            let node_address = Arc::clone(&change.address);
+            let reason = Arc::clone(reason);
             session.end(&RequestFailure::Disconnected { node_address, reason }.into());
         }
     }

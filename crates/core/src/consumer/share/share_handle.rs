@@ -32,7 +32,8 @@ impl ShareEngine {
     pub fn new(config: &ShareConfig, seed: u64, now: Instant) -> (Self, ShareHandle) {
         let mut config = config.clone();
         config.consumer.client.allow_auto_create_topics.get_or_insert(false);
-        let (config, buffer) = (Arc::new(config), Arc::default());
+        let config = Arc::new(config);
+        let buffer = Arc::default();
         let member_id = Uuid(SmallRng::seed_from_u64(seed).random()).to_string();
         let state = ShareState {
             config: Arc::clone(&config),
@@ -127,7 +128,8 @@ impl ShareHandle {
     ) -> Poll<Option<Result<Vec<LockedRecord>>>> {
         let max_records = self.config.consumer.max_poll_records;
         let mut buffer = self.buffer.lock();
-        (buffer.pace.is_waiting, buffer.pace.polled_at) = (false, now);
+        buffer.pace.is_waiting = false;
+        buffer.pace.polled_at = now;
         let mut records = Vec::new();
         let outcome = loop {
             if buffer.phase >= SharePhase::Closing {
@@ -148,7 +150,8 @@ impl ShareHandle {
             }
             if records.is_empty() {
                 buffer.phase = SharePhase::Active;
-                (buffer.pace.is_waiting, buffer.waker) = (true, Some(cx.waker().clone()));
+                buffer.pace.is_waiting = true;
+                buffer.waker = Some(cx.waker().clone());
                 break Poll::Pending;
             }
             buffer.pace.note_delivery(records.len(), now);
@@ -163,8 +166,10 @@ impl ShareHandle {
     /// Decodes about fetch.max.bytes, and leaves the rest unread. A small response can be huge
     /// after decompression.
     fn decode(&self, unread: Vec<AcquiredBatches>, now: Instant) -> Vec<LockedRecord> {
-        let (mut records, mut rests) = (Vec::new(), Vec::<AcquiredBatches>::new());
-        let (mut budget, mut size) = (self.config.consumer.broker_limit(), 0);
+        let mut records = Vec::new();
+        let mut rests = Vec::<AcquiredBatches>::new();
+        let mut budget = self.config.consumer.broker_limit();
+        let mut size = 0;
         for batches in unread {
             size += batches.bytes.len();
             let decoded = batches.decode(self.config.consumer.check_crcs, budget);

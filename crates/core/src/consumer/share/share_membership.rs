@@ -86,7 +86,9 @@ impl ShareMembership {
             "joining the share group; a new group reads only new records, unless \
              `share.auto.offset.reset` in the settings of the group says otherwise"
         );
-        (self.epoch, self.heartbeat_at, self.interval) = (Some(JOINING), turn.now, FIRST_INTERVAL);
+        self.epoch = Some(JOINING);
+        self.heartbeat_at = turn.now;
+        self.interval = FIRST_INTERVAL;
         self.unassigned_since = None;
         assign(BTreeSet::new(), turn);
     }
@@ -144,7 +146,8 @@ impl ShareMembership {
                 self.epoch = Some(response.member_epoch);
                 let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
                 let interval = self.interval.min(Duration::from_millis(interval));
-                (self.heartbeat_at, self.interval) = (turn.now + interval, interval * 2);
+                self.heartbeat_at = turn.now + interval;
+                self.interval = interval * 2;
 
                 if let Some(assignment) = response.assignment {
                     let topics = assignment.topic_partitions.iter();
@@ -258,7 +261,8 @@ impl ShareMembership {
 }
 
 fn request(member_epoch: i32, state: &ShareState) -> ShareGroupHeartbeatRequest {
-    let (group_id, member_id) = (state.config.group_id.clone(), state.member_id.clone());
+    let group_id = state.config.group_id.clone();
+    let member_id = state.member_id.clone();
     ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, ..Default::default() }
 }
 
@@ -289,9 +293,11 @@ impl RequestManager<ShareState> for ShareMembership {
         }
         if self.topics != buffer.topics {
             self.topics = Arc::clone(&buffer.topics);
-            (self.heartbeat_at, self.interval) = (turn.now, FIRST_INTERVAL);
+            self.heartbeat_at = turn.now;
+            self.interval = FIRST_INTERVAL;
         }
-        let (phase, must_leave) = (buffer.phase, std::mem::take(&mut buffer.must_leave));
+        let phase = buffer.phase;
+        let must_leave = std::mem::take(&mut buffer.must_leave);
         drop(buffer);
         if phase == SharePhase::Idle || must_leave && phase == SharePhase::Active {
             self.leave(turn);

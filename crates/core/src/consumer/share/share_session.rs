@@ -371,8 +371,8 @@ impl From<ShareAcknowledgeResponse> for ShareResponse {
         let mut partitions = BTreeMap::new();
         for topic in response.responses {
             for data in topic.partitions {
-                let (leader_id, leader_epoch) =
-                    (data.current_leader.leader_id, data.current_leader.leader_epoch);
+                let leader_id = data.current_leader.leader_id;
+                let leader_epoch = data.current_leader.leader_epoch;
                 let converted = PartitionData {
                     acknowledge_error_code: data.error_code,
                     current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },

@@ -193,7 +193,8 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let connection = self.ids.next_connection();
         add_to_race(&mut state.addresses.race, connection, address);
-        let (host, port) = (Arc::clone(&state.broker.node.host), state.broker.node.port);
+        let host = Arc::clone(&state.broker.node.host);
+        let port = state.broker.node.port;
         self.nodes.bind(node, connection);
         self.output.push_command(Command::Connect {
             connection,

@@ -330,7 +330,8 @@ impl SizeController {
     /// Handles a quota's throttle time. Smaller requests cause shorter pauses.
     pub(super) fn on_throttle(&mut self, time: Duration) {
         if time > self.target_time {
-            (self.window, self.is_slow) = (0, true);
+            self.window = 0;
+            self.is_slow = true;
         }
     }
 
@@ -339,7 +340,9 @@ impl SizeController {
     pub(super) fn on_failure(&mut self, failure: Failure, bytes: usize) {
         if failure == Failure::TimedOut {
             // The link may have turned slow, so earlier responses prove nothing.
-            (self.window, self.is_slow, self.largest_answered) = (0, true, 0);
+            self.window = 0;
+            self.is_slow = true;
+            self.largest_answered = 0;
         }
         // Go back to a size that has worked, but reduce the failed size by at least an eighth and
         // at most a half.
@@ -370,7 +373,8 @@ impl SizeController {
         // does not show that a larger one would be slow.
         let has_changed = if took > target_time { next < self.window } else { next > self.window };
         if has_changed {
-            (self.window, self.is_slow) = (next, next == carried);
+            self.window = next;
+            self.is_slow = next == carried;
         }
         self.largest_answered = self.largest_answered.max(bytes);
         if let Some(ceiling) = &mut self.ceiling {

@@ -82,7 +82,8 @@ impl Client {
             Bounds::Produce(_) => self.controller.on_produce_response(bytes, took),
             Bounds::Fetch(_) => {
                 // A broker returns at least one batch.
-                let (batch_bytes, bytes) = (1_000, bytes.max(1_000));
+                let batch_bytes = 1_000;
+                let bytes = bytes.max(1_000);
                 self.controller.on_fetch_response(bytes, took);
                 let sample = FetchSample { batch_bytes, partition_bytes: bytes, was_awaited: true };
                 self.controller.on_fetched_records(sample, took);

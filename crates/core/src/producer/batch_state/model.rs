@@ -218,8 +218,8 @@ impl Setup {
             for _ in numbers(records) {
                 builder.append(0, None, Some(b"value"), &[]);
             }
-            let (completer, memory) =
-                (incomplete.open("t".into(), 0), pool.force(builder.len(), QueueId(0)));
+            let completer = incomplete.open("t".into(), 0);
+            let memory = pool.force(builder.len(), QueueId(0));
             let order = records.trailing_zeros().into();
             let mut batch = ProducerBatch::unsealed(
                 completer,
@@ -242,7 +242,8 @@ impl Producer {
         let partitioner = Arc::new(BuiltInPartitioner::new(0));
         let queue = PartitionQueue::new("t".into(), 0, partitioner, QueueId(0), 1, 1, 1);
         let mut partition = PartitionState::new(Arc::new(queue));
-        (partition.leader, partition.leader_epoch) = (Some(1), Some(1));
+        partition.leader = Some(1);
+        partition.leader_epoch = Some(1);
         let identity = ProducerIdentity { id: 1, epoch: 0 };
         Self {
             partition,
@@ -256,7 +257,8 @@ impl Producer {
     fn copy(&self) -> Self {
         let old = &self.partition;
         let mut partition = PartitionState::new(Arc::clone(&old.queue));
-        (partition.leader, partition.leader_epoch) = (old.leader, old.leader_epoch);
+        partition.leader = old.leader;
+        partition.leader_epoch = old.leader_epoch;
         partition.sequence = old.sequence.clone();
         partition.waiting = old.waiting.iter().map(ProducerBatch::copy).collect();
         let copy = |sent: &InFlightBatch| InFlightBatch { batch: sent.batch.copy(), ..*sent };
@@ -324,7 +326,8 @@ impl Producer {
             Input::Expire => next.expire_oldest(&mut context)?,
             _ => {
                 if input == Input::NewLeader {
-                    (next.partition.leader, next.partition.leader_epoch) = (Some(2), Some(2));
+                    next.partition.leader = Some(2);
+                    next.partition.leader_epoch = Some(2);
                 }
                 let result =
                     AttemptResult::NoResponse { cause: "lost".into(), is_request_oversized: false };
@@ -513,7 +516,8 @@ impl Search {
         );
         self.check(failed & !may_fail == 0, "a record has failed without a reason");
 
-        let (index, late) = (self.visits.len(), world.late.clone());
+        let index = self.visits.len();
+        let late = world.late.clone();
         self.visit_indexes.insert(world.clone(), index);
         self.visits.push(Visit { world, previous: self.current, is_open: true });
         let can_send = self.follow(index, Step::Send, depth + 1);
@@ -545,8 +549,10 @@ impl Search {
 
     /// Returns the world after `step`, or `None` if the step is not possible or changes nothing.
     fn take(&mut self, before: &World, step: Step) -> Option<World> {
-        let (mut world, producer) = (before.clone(), &self.producers[before.producer]);
-        let (oldest, failed) = (producer.requests.front().copied(), producer.results.failed);
+        let mut world = before.clone();
+        let producer = &self.producers[before.producer];
+        let oldest = producer.requests.front().copied();
+        let failed = producer.results.failed;
         let policy = self.setup.policy;
         // A transaction cannot start a new epoch, so it may fail after any sequence error that a
         // retry does not solve.
@@ -610,7 +616,8 @@ impl Search {
             }
             Step::Fault(Fault::Forget) => {
                 world.broker.expected.take()?;
-                (world.broker.ranges, world.broker.has_forgotten) = (0, true);
+                world.broker.ranges = 0;
+                world.broker.has_forgotten = true;
                 world.may_fail |= transaction;
                 return Some(world);
             }

@@ -55,7 +55,8 @@ fn by_doubt(without: Action, with: Action) -> Row {
 
 fn policy(guarantee: Guarantee) -> Policy {
     let mut policy = Policy::new(&ProducerConfig::default());
-    (policy.guarantee, policy.retries) = (guarantee, RETRIES);
+    policy.guarantee = guarantee;
+    policy.retries = RETRIES;
     policy
 }
 
@@ -228,8 +229,8 @@ fn accumulator_26_size_decides_whether_a_refused_batch_is_split() {
 fn accumulator_69_librdkafka_splits_only_if_the_order_is_kept() {
     for (max_in_flight, expected) in [(1, SPLIT), (5, unchanged(Fail))] {
         let mut config = ProducerConfig { idempotence: false, ..ProducerConfig::default() };
-        (config.client.max_in_flight, config.client.compatibility) =
-            (max_in_flight, Compatibility::Librdkafka);
+        config.client.max_in_flight = max_in_flight;
+        config.client.compatibility = Compatibility::Librdkafka;
         let event = refused(error(Code::MESSAGE_TOO_LARGE), USUAL);
         assert_eq!(STATES.map(|state| decide(state, event, Policy::new(&config))), expected);
     }

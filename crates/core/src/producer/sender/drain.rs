@@ -52,7 +52,8 @@ impl Drain<'_> {
             {
                 continue;
             }
-            let (network, now) = (&mut self.turn.client.network, self.turn.now);
+            let network = &mut self.turn.client.network;
+            let now = self.turn.now;
             if !network.ready(node, now) {
                 self.wake.no_later_than(network.poll_delay(node, now));
             }
@@ -73,7 +74,8 @@ impl Drain<'_> {
                 return;
             }
 
-            let (network, now) = (&mut self.turn.client.network, self.turn.now);
+            let network = &mut self.turn.client.network;
+            let now = self.turn.now;
             // `ready` starts to connect if there is no connection.
             let accepts_request = network.ready(node, now) && network.can_send(node, now);
             if !accepts_request {
@@ -304,7 +306,8 @@ struct RequestSpace {
 impl RequestSpace {
     /// Returns the space of an empty request to `node`, which leads the partitions `ids`.
     fn new(node: NodeId, ids: &[QueueId], partitions: &Partitions, turn: &SenderTurn<'_>) -> Self {
-        let (limits, batch_size) = (turn.settings.limits, turn.settings.batch_size);
+        let limits = turn.settings.limits;
+        let batch_size = turn.settings.batch_size;
         let controller = turn.client.network.sizes(node);
         let batch_limit = limits.sent_batch(controller);
         let body_limit = controller.produce_sizes(limits.bounds).request;

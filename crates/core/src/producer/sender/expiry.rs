@@ -123,7 +123,8 @@ fn expires_at(batch: &ProducerBatch, timeout: Duration) -> Instant {
 
 /// Does the periodic check of one partition. Returns when it needs the next one.
 fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) -> Instant {
-    let (settings, now) = (turn.settings, turn.now);
+    let settings = turn.settings;
+    let now = turn.now;
     let timeout = settings.delivery_timeout;
     let wait_reason = wait_reason_of(partition.leader, turn.client, now);
     // Records that have waited for their leader have very different ages. If they left as one batch

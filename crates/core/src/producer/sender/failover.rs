@@ -149,7 +149,8 @@ pub(super) fn probe_unresponsive_node(
     wake: &mut WakeTime,
     turn: &mut SenderTurn<'_>,
 ) {
-    let (network, now) = (&mut turn.client.network, turn.now);
+    let network = &mut turn.client.network;
+    let now = turn.now;
     // With acks=0, a batch counts as delivered while it may still be in the socket. Batches on a
     // new connection would overtake it, so the old connection stays (behaviour unhealthy_62).
     let is_connection_needed =

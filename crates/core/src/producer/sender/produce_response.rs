@@ -117,7 +117,8 @@ impl ProduceResponseHandler<'_> {
     }
 
     fn apply_throttle(&mut self, throttle_time_ms: i32, version: i16) {
-        let (network, node) = (&mut self.turn.client.network, self.request.node);
+        let network = &mut self.turn.client.network;
+        let node = self.request.node;
         network.metrics().lock().client().record(SensorId::ThrottleTime, throttle_time_ms.into());
         network.metrics().observe(node, Traffic::Throttle(throttle_time_ms));
         if version >= FIRST_VERSION_TO_THROTTLE {
@@ -183,7 +184,8 @@ impl ProduceResponseHandler<'_> {
     /// Passes the result of an attempt to the partition, and does the part of the resulting action
     /// that goes beyond the partition.
     fn complete_batch(&mut self, id: QueueId, mut sent: InFlightBatch, mut result: AttemptResult) {
-        let (node, size) = (sent.node, sent.batch.size());
+        let node = sent.node;
+        let size = sent.batch.size();
         let batch_size = self.turn.settings.batch_size;
         if let AttemptResult::NoResponse { cause, .. } = &mut result {
             *cause = with_size_advice(cause, &sent.batch);
@@ -220,7 +222,8 @@ impl ProduceResponseHandler<'_> {
     /// If the attempt has failed, keeps its error for the batches that expire, and notes whether it
     /// counts against `retries`.
     fn note_failure(&mut self, id: QueueId, sent: &mut InFlightBatch, result: &AttemptResult) {
-        let (settings, now) = (self.turn.settings, self.turn.now);
+        let settings = self.turn.settings;
+        let now = self.turn.now;
         let client = &mut *self.turn.client;
         let error = match result {
             AttemptResult::Acknowledged { .. } => return,

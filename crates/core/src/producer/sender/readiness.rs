@@ -179,7 +179,8 @@ fn paced_until(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> Instan
 
 /// The size at which a batch for this node is sent before linger.ms has passed.
 fn ready_size_for(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> usize {
-    let (settings, network) = (turn.settings, &turn.client.network);
+    let settings = turn.settings;
+    let network = &turn.client.network;
     let in_flight = network.in_flight(node);
     if in_flight >= network.in_flight_limit() {
         // The node accepts no requests, so new records do not have to wake the Sender. The next

@@ -176,8 +176,10 @@ mod tests {
             partition: None,
             is_temporary: false,
         };
-        let (retriable, abortable) = ([true, false, false], [false, true, false]);
-        let (fatal, permanent) = ([false, false, true], [false; 3]);
+        let retriable = [true, false, false];
+        let abortable = [false, true, false];
+        let fatal = [false, false, true];
+        let permanent = [false; 3];
         for (error, expected, kind) in [
             (
                 TimedOut { call: "", timeout: Duration::ZERO, cause: "".into() },

@@ -259,7 +259,8 @@ impl TransactionManager {
         response: &TxnResponse,
         turn: &mut ProducerTurn<'_>,
     ) {
-        (self.failed, self.renew_at) = (FailedAttempts::default(), turn.now + RENEWAL_INTERVAL);
+        self.failed = FailedAttempts::default();
+        self.renew_at = turn.now + RENEWAL_INTERVAL;
         let is_first = self.identity.is_none();
         if let Some(identity) = response.identity {
             self.identity = Some(identity);
@@ -337,7 +338,8 @@ impl TransactionManager {
         response: TxnResponse,
         turn: &mut ProducerTurn<'_>,
     ) {
-        let (ProducerState { transaction, settings, .. }, code) = (&*turn.state, response.code);
+        let ProducerState { transaction, settings, .. } = &*turn.state;
+        let code = response.code;
         // If no partition or group was added successfully, the coordinator may have nothing to
         // abort.
         let may_be_empty =

@@ -72,7 +72,8 @@ impl RequestManager<ProducerState> for MarkerWatch {
                 if self.repeats < QUICK_REPEATS { turn.now } else { turn.now + ASK_INTERVAL };
             self.repeats += 1;
         } else {
-            (self.ask_at, turn.state.transaction.held_until) = (turn.now, turn.now);
+            self.ask_at = turn.now;
+            turn.state.transaction.held_until = turn.now;
         }
     }
 }

@@ -377,7 +377,8 @@ fn offsets_of_topic(offsets: &[ConsumedOffset]) -> TxnOffsetCommitRequestTopic {
         committed_leader_epoch: consumed.leader_epoch.unwrap_or(-1),
         committed_metadata: Some(consumed.metadata.clone()),
     });
-    let (name, topic_id) = (offsets[0].partition.topic.to_string(), offsets[0].topic_id);
+    let name = offsets[0].partition.topic.to_string();
+    let topic_id = offsets[0].topic_id;
     TxnOffsetCommitRequestTopic { name, topic_id, partitions: partitions.collect() }
 }
 
@@ -506,9 +507,10 @@ mod tests {
 
     #[test]
     fn worst_result_of_a_partition_decides() {
-        let (ok, skipped) = (ErrorCode::NONE, ErrorCode::OPERATION_NOT_ATTEMPTED);
-        let (busy, denied) =
-            (ErrorCode::CONCURRENT_TRANSACTIONS, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        let ok = ErrorCode::NONE;
+        let skipped = ErrorCode::OPERATION_NOT_ATTEMPTED;
+        let busy = ErrorCode::CONCURRENT_TRANSACTIONS;
+        let denied = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
         for (codes, expected) in [
             (&[ok, ok][..], (ok, None)),
             (&[ok], (ErrorCode::UNKNOWN_SERVER_ERROR, None)),

@@ -140,8 +140,9 @@ impl TransactionCalls {
         if self.phase != TransactionPhase::Ready {
             return Err(self.phase.refusal(call));
         }
-        (self.phase, self.unfinished, self.last_end) =
-            (TransactionPhase::InTransaction, None, None);
+        self.phase = TransactionPhase::InTransaction;
+        self.unfinished = None;
+        self.last_end = None;
         Ok(())
     }
 
@@ -184,7 +185,8 @@ impl TransactionCalls {
     /// Gives the unfinished call another max.block.ms. Returns false if there is none.
     pub(super) fn resume(&mut self) -> bool {
         let Some(unfinished) = &mut self.unfinished else { return false };
-        (unfinished.deadline, unfinished.interruption) = (None, None);
+        unfinished.deadline = None;
+        unfinished.interruption = None;
         true
     }
 
@@ -209,7 +211,8 @@ impl TransactionCalls {
         let has_begun = self.start(TransactionCall::Abort).is_ok();
         // The application may be waiting for the commit. Its max.block.ms covers the abort too.
         if let (Some(commit), Some(abort)) = (failed_commit, &mut self.unfinished) {
-            (abort.deadline, abort.interruption) = (commit.deadline, commit.interruption);
+            abort.deadline = commit.deadline;
+            abort.interruption = commit.interruption;
         }
         has_begun
     }

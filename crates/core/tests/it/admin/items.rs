@@ -249,7 +249,8 @@ fn call_continues_soon_after_its_dead_broker_is_fenced() {
         let mut client = client(|_| ErrorCode::NONE);
         call(&mut client, list_group_offsets(groups(3)), secs(1));
         let broker = client.harness.peer.broker(3);
-        (broker.silent, broker.reach) = (true, Reach::BlackHole);
+        broker.silent = true;
+        broker.reach = Reach::BlackHole;
         let now = client.harness.now;
         let mut pending = client.handle.submit_items(
             list_group_offsets(groups(3)),
@@ -270,7 +271,8 @@ fn call_continues_soon_after_its_dead_broker_is_fenced() {
 fn name_coordinator(client: &mut Client, coordinator_of: fn(i32) -> i32) {
     client.harness.peer.script(ApiKey::FindCoordinator, move |request, _| {
         let node_id = coordinator_of(request.broker);
-        let (key, host) = ("0".to_owned(), format!("b{node_id}"));
+        let key = "0".to_owned();
+        let host = format!("b{node_id}");
         let coordinators =
             vec![Coordinator { key, node_id, host, port: 9092, ..Default::default() }];
         request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })

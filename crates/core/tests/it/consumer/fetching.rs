@@ -48,7 +48,8 @@ fn is_refreshed_after(code: ErrorCode) -> bool {
 #[test]
 fn consumer_26_server_error_of_a_whole_fetch_is_retried() {
     let mut consumer = Consumer::reading(&[]);
-    let (logs, mut errors) = (Arc::clone(&consumer.logs), vec![ErrorCode::UNKNOWN_SERVER_ERROR]);
+    let logs = Arc::clone(&consumer.logs);
+    let mut errors = vec![ErrorCode::UNKNOWN_SERVER_ERROR];
     consumer.harness.peer.script(ApiKey::Fetch, move |request, cluster| match errors.pop() {
         Some(error_code) => request.respond(&FetchResponse { error_code, ..Default::default() }),
         None => logs.lock().expect("no panic").fetch(request, cluster),
@@ -61,7 +62,8 @@ fn consumer_26_server_error_of_a_whole_fetch_is_retried() {
 #[test]
 fn consumer_26_server_error_of_a_validation_is_retried() {
     let mut consumer = Consumer::reading(&[]);
-    let (logs, mut errors) = (Arc::clone(&consumer.logs), vec![ErrorCode::UNKNOWN_SERVER_ERROR]);
+    let logs = Arc::clone(&consumer.logs);
+    let mut errors = vec![ErrorCode::UNKNOWN_SERVER_ERROR];
     consumer.harness.peer.script(ApiKey::OffsetForLeaderEpoch, move |request, cluster| {
         let Some(error_code) = errors.pop() else {
             return logs.lock().expect("no panic").epoch_ends(request, cluster);
@@ -89,7 +91,8 @@ enum ErrorPlace {
 /// errors that the application got.
 fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
     let mut consumer = Consumer::reading(&[]);
-    let (logs, mut codes) = (Arc::clone(&consumer.logs), vec![error_code; 3]);
+    let logs = Arc::clone(&consumer.logs);
+    let mut codes = vec![error_code; 3];
     let api = match place {
         ErrorPlace::FetchedPartition => {
             codes.drain(..).for_each(|code| consumer.refuse(code));
@@ -106,7 +109,8 @@ fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
         }
     };
     consumer.harness.peer.script(api, move |request, cluster| {
-        let (mut logs, name) = (logs.lock().expect("no panic"), "t".to_owned());
+        let mut logs = logs.lock().expect("no panic");
+        let name = "t".to_owned();
         match (api, codes.pop()) {
             (ApiKey::Fetch, None) => logs.fetch(request, cluster),
             (ApiKey::Fetch, Some(_)) => {

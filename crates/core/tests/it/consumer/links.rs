@@ -28,7 +28,8 @@ impl Reader {
         let noted = Arc::clone(&sizes);
         consumer.harness.peer.script(ApiKey::Fetch, move |asked, _| {
             let request: FetchRequest = asked.decode();
-            let (mut room, mut partitions) = (request.max_bytes as usize, Vec::new());
+            let mut room = request.max_bytes as usize;
+            let mut partitions = Vec::new();
             let Some(topic) = request.topics.first() else { return Reply::Nothing };
             noted
                 .lock()
@@ -44,7 +45,8 @@ impl Reader {
                 }
                 records.truncate(if size < batch.len() { 0 } else { size });
                 room = room.saturating_sub(size);
-                let (partition_index, records) = (wanted.partition, Some(records.into()));
+                let partition_index = wanted.partition;
+                let records = Some(records.into());
                 partitions.push(PartitionData {
                     partition_index,
                     high_watermark: i64::MAX,
@@ -144,7 +146,8 @@ fn consumer_79_proxy_with_a_limit_for_responses_stops_no_consumer() {
     ] {
         let mut reader = Reader::new(partitions, 1_000, ms(0), settings);
         let harness = &mut reader.consumer.harness;
-        (harness.peer.latency, harness.downlink_closes_above) = (ms(100), Some(limit));
+        harness.peer.latency = ms(100);
+        harness.downlink_closes_above = Some(limit);
         // Time for fetches of a third of the limit, and for some reconnects.
         let deadline = harness.now + ms(100) * (3 * 20_000_000 / limit) as u32 + secs(5);
         let mut bytes = 0;

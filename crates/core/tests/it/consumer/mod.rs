@@ -200,7 +200,8 @@ impl Logs {
         let request: ListOffsetsRequest = asked.decode();
         let topics = request.topics.into_iter().map(|topic| {
             let partitions = topic.partitions.iter().map(|wanted| {
-                let (partition, epoch) = (wanted.partition_index, wanted.current_leader_epoch);
+                let partition = wanted.partition_index;
+                let epoch = wanted.current_leader_epoch;
                 let log = self.led_by(asked.broker, &topic.name, partition, epoch, cluster);
                 let offset = log.map(|log| match wanted.timestamp {
                     LATEST_TIMESTAMP => log.end(),
@@ -685,7 +686,8 @@ fn consumer_20_offset_of_the_deleted_log_is_not_used() {
         ];
         let mut consumer = Consumer::new(&[1], &set);
         consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 6, epochs: vec![0; 6] });
-        let (logs, mut delay) = (Arc::clone(&consumer.logs), secs(8));
+        let logs = Arc::clone(&consumer.logs);
+        let mut delay = secs(8);
         consumer.harness.peer.script(ApiKey::ListOffsets, move |asked, cluster| {
             let response = logs.lock().expect("no panic").list_offsets(asked, cluster);
             Reply::After(std::mem::take(&mut delay), Box::new(response))
@@ -778,7 +780,8 @@ fn consumer_26_leader_with_an_older_epoch_is_ignored_for_a_time() {
     let newer = (consumer.cluster().topic("t").clone(), consumer.logs().logs.clone());
     let go_back = |consumer: &mut Consumer| {
         let partition = consumer.cluster().partition("t", 0);
-        (partition.leader, partition.epoch) = (1, 0);
+        partition.leader = 1;
+        partition.epoch = 0;
         consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 0, epochs: vec![0; 7] });
     };
     go_back(&mut consumer);
@@ -995,7 +998,8 @@ fn consumer_26_random_faults_skip_or_repeat_no_record() {
                 == Some(&all(0..consumer.logs().logs[&("t".to_owned(), id)].end()))
         };
 
-        let (paused, busy) = (chance.random_range(0..4), chance.random_range(0..4));
+        let paused = chance.random_range(0..4);
+        let busy = chance.random_range(0..4);
         (0..4).for_each(|id| _ = consumer.handle.resume(&partition(id)));
         consumer.handle.pause(&partition(paused));
         let deadline = consumer.harness.now + secs(30);

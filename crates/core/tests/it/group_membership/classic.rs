@@ -319,8 +319,8 @@ fn consumer_75_commit_does_not_use_an_incomplete_generation() {
     world.run(secs(10));
     let pending = world.members[0].commit(0, 7);
     assert!(outcome(&mut world, pending).is_err());
-    let (commit, heartbeat): (OffsetCommitRequest, HeartbeatRequest) =
-        (world.last_sent(), world.last_sent());
+    let commit: OffsetCommitRequest = world.last_sent();
+    let heartbeat: HeartbeatRequest = world.last_sent();
     assert_eq!((commit.generation_id_or_member_epoch, heartbeat.generation_id), (1, 2));
 }
 
@@ -386,7 +386,9 @@ fn consumer_75_static_member_that_joined_only_the_former_coordinator_has_lost() 
     world.members[0].harness.disconnect(2, "reset");
     {
         let mut group = world.group();
-        (group.node, group.generation, group.loses_next_join_of) = (3, 1, Some(0));
+        group.node = 3;
+        group.generation = 1;
+        group.loses_next_join_of = Some(0);
     }
     world.run(secs(40));
     assert_eq!((world.members[0].lost(), world.sizes()), (1, vec![1, 1]));
@@ -485,6 +487,7 @@ fn undecodable_assignment_is_reported_with_the_leader() {
             .respond(&SyncGroupResponse { assignment: vec![0, 1, 2].into(), ..Default::default() })
     });
     world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
-    let (error, leader) = (world.members[0].errors[0].to_string(), world.group().leader.clone());
+    let error = world.members[0].errors[0].to_string();
+    let leader = world.group().leader.clone();
     assert!(error.contains(&format!("member `{leader}` sent an assignment")), "{error}");
 }

@@ -418,8 +418,8 @@ impl FakeGroup {
             }
             _ => {}
         }
-        let (count, partitions) =
-            (self.assigned_members.len(), cluster.topics["t"].partitions.len());
+        let count = self.assigned_members.len();
+        let partitions = cluster.topics["t"].partitions.len();
         let place =
             self.assigned_members.keys().position(|id| *id == asked.member_id).expect("a member");
         let of_others: BTreeSet<i32> = self
@@ -658,7 +658,8 @@ impl FakeGroup {
                     error_code: ErrorCode::UNKNOWN_TOPIC_ID,
                     ..Default::default()
                 });
-                let (topic_id, partitions) = (topic.topic_id, refused.collect());
+                let topic_id = topic.topic_id;
+                let partitions = refused.collect();
                 responses.push(FetchableTopicResponse {
                     topic_id,
                     partitions,

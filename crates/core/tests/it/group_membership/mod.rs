@@ -254,7 +254,8 @@ fn consumer_35_membership_survives_a_coordinator_move() {
         let mut world = World::new(2);
         world.add(&[]);
         world.settle();
-        let (generation, events) = (world.group().generation, world.members[0].events.len());
+        let generation = world.group().generation;
+        let events = world.members[0].events.len();
         world.members[0].harness.peer.broker(2).silent = is_silent;
         world.group().node = 3;
         world.run(secs(60));

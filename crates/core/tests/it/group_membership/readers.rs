@@ -138,7 +138,8 @@ fn consumer_98_reader_is_woken_by_the_result_of_the_heartbeat() {
     for (time, next) in [(secs(43), Some(5)), (secs(46), None)] {
         let mut world = with_reader(&[]);
         world.members[0].harness.now += time;
-        let (now, flag) = (world.members[0].harness.now, Arc::new(WakeFlag::default()));
+        let now = world.members[0].harness.now;
+        let flag = Arc::new(WakeFlag::default());
         world.group().tick(now);
         let waker = Waker::from(Arc::clone(&flag));
         assert!(

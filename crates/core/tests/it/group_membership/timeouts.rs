@@ -44,7 +44,8 @@ fn consumer_37_long_load_of_the_coordinator_costs_no_partitions() {
 fn consumer_40_stream_counts_as_a_poll_only_while_it_is_polled() {
     let mut world = World::of_one(1, &[("max.poll.interval.ms", "20000")]);
     world.members[0].polls = false;
-    let (handle, cx) = (world.members[0].handle.clone(), Context::from_waker(Waker::noop()));
+    let handle = world.members[0].handle.clone();
+    let cx = Context::from_waker(Waker::noop());
     handle.begin_poll(None);
     for (pause, is_member) in [(19, true), (19, true), (19, true), (26, false), (1, true)] {
         handle.note_waiting_stream(&cx);

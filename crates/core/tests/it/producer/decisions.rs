@@ -115,7 +115,8 @@ fn gap_before_a_batch_in_doubt_needs_a_second_broker() {
         test.harness.peer.broker(brokers).silent = is_other_silent;
         test.logs.borrow_mut().lose_the_last_batch();
         test.fault(fault);
-        let (delivery, began_at) = (test.send(0, "a"), test.harness.now);
+        let delivery = test.send(0, "a");
+        let began_at = test.harness.now;
         assert_eq!(test.outcome(delivery).is_ok(), !is_other_silent);
         let took = test.harness.now - began_at;
         assert!(seconds.contains(&took.as_secs()), "{brokers} brokers: {took:?}");
@@ -135,7 +136,8 @@ fn batch_in_flight_moves_only_to_a_newer_leader() {
         test.fault(Fault::Swallow);
         let _delivery = test.send_now(0, "a");
         let partition = test.harness.peer.cluster.partition("t", 0);
-        (partition.leader, partition.epoch) = (leader, epoch);
+        partition.leader = leader;
+        partition.epoch = epoch;
         test.shared.metadata().request_update(RefreshReason::Requested);
         test.harness.advance(ms(150));
         let asked: Vec<i32> = test.produced().iter().map(|batch| batch.broker).collect();
@@ -170,10 +172,12 @@ fn keyless_records_avoid_a_slow_broker_as_configured() {
         [(false, 0, 120..180), (true, 0, 1..70), (true, 9_000, 1..70), (true, 50, 0..1)]
     {
         let mut config = ProducerConfig { partitioner_adaptive, batch_size: 500, ..patient() };
-        (config.partitioner_availability_timeout, config.client.max_in_flight) = (ms(timeout), 1);
+        config.partitioner_availability_timeout = ms(timeout);
+        config.client.max_in_flight = 1;
         let mut test = Test::warm(config, 2, &[1, 2]);
         test.harness.peer.broker(2).delay = secs(20);
-        let (topic, value) = (test.topic(), [0; 500]);
+        let topic = test.topic();
+        let value = [0; 500];
         let mut send = |_: &i32| {
             test.harness.poll();
             test.harness.advance(ms(3));

@@ -25,7 +25,8 @@ fn with_smaller_topic(test: &Test) -> FakeCluster {
 /// Queues a record for partition 1, and lets the producer believe that the topic is deleted. It
 /// then accepts the next id that it sees. Returns the record, and the cluster with the topic.
 fn queue_for_a_missing_topic(test: &mut Test) -> (Delivery, FakeCluster) {
-    let (delivery, before) = (test.send(1, "a"), test.harness.peer.cluster.clone());
+    let delivery = test.send(1, "a");
+    let before = test.harness.peer.cluster.clone();
     test.harness.peer.cluster.topics.clear();
     test.harness
         .run_until(secs(10), |harness| harness.engine.metadata().cluster().topic("t").is_none());

@@ -35,7 +35,8 @@ fn config_with(settings: &[(&str, &str)]) -> ProducerConfig {
 fn queue(test: &mut Test, numbers: Range<usize>, partitions: usize) -> Vec<Delivery> {
     let mut rng = SmallRng::seed_from_u64(1);
     let noise: String = (0..200_000).map(|_| char::from(rng.random_range(b'!'..=b'~'))).collect();
-    let (topic, half) = (test.topic(), RECORD_BYTES / 2);
+    let topic = test.topic();
+    let half = RECORD_BYTES / 2;
     let send = |n: usize| {
         let value = format!("{n:<half$}{}", &noise[n % 199 * half..][..half]);
         test.send_to(&topic, (n % partitions) as i32, &value)
@@ -47,7 +48,8 @@ fn queue(test: &mut Test, numbers: Range<usize>, partitions: usize) -> Vec<Deliv
 /// that took.
 #[track_caller]
 fn assert_delivered(test: &mut Test, sent: Vec<Delivery>, partitions: usize) -> Duration {
-    let (count, started_at) = (sent.len(), test.harness.now);
+    let count = sent.len();
+    let started_at = test.harness.now;
     let errors: Vec<_> = test.outcomes(sent).into_iter().filter_map(Result::err).collect();
     assert!(errors.is_empty(), "{} failed: {}", errors.len(), errors[0]);
     assert_log_has(test, count, partitions);
@@ -80,10 +82,12 @@ fn deliver(test: &mut Test, count: usize, partitions: usize) -> Duration {
 /// for them.
 #[track_caller]
 fn assert_link_is_used_well(test: &mut Test, rate: usize, count: usize, partitions: usize) {
-    (test.harness.uplink.rate, test.harness.uplink.sent_bytes) = (Some(rate), 0);
+    test.harness.uplink.rate = Some(rate);
+    test.harness.uplink.sent_bytes = 0;
     let connects = test.harness.peer.connects.len();
     let took = deliver(test, count, partitions);
-    let (bytes, allowed) = (test.harness.uplink.sent_bytes, count * RECORD_BYTES * 105 / 100);
+    let bytes = test.harness.uplink.sent_bytes;
+    let allowed = count * RECORD_BYTES * 105 / 100;
     assert!(
         bytes < allowed && took < secs((allowed / rate + 1) as u64),
         "{bytes} bytes in {took:?}"
@@ -132,7 +136,8 @@ fn accumulator_60_slow_link_delivers_all_records() {
 fn accumulator_60_slow_link_delivers_compressed_records() {
     let mut test =
         Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1]);
-    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(10_000), true);
+    test.harness.uplink.rate = Some(10_000);
+    test.harness.uplink.hides_progress = true;
     assert!(deliver(&mut test, 600, 1) < secs(70));
 }
 
@@ -196,7 +201,8 @@ fn accumulator_61_timeout_shrinks_only_later_batches() {
     test.harness.peer.broker(1).silent = true;
     test.harness.advance(secs(2));
     sent.extend(queue(&mut test, 200..1_000, 1));
-    (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(25_000), true);
+    test.harness.uplink.rate = Some(25_000);
+    test.harness.uplink.hides_progress = true;
     test.harness.peer.broker(1).silent = false;
     assert_delivered(&mut test, sent, 1);
     let sizes: Vec<usize> = test.produced().iter().map(|batch| batch.bytes.len()).collect();
@@ -209,7 +215,8 @@ fn accumulator_61_timeout_shrinks_only_later_batches() {
 #[test]
 fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
     let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(31), ..config() }, 1, &[1]);
-    (test.harness.uplink.closes_above, test.harness.peer.latency) = (Some(100_000), ms(20));
+    test.harness.uplink.closes_above = Some(100_000);
+    test.harness.peer.latency = ms(20);
     let mut sent = Vec::new();
     for _ in 0..20 {
         sent.extend(queue(&mut test, 0..300, 1));
@@ -230,7 +237,8 @@ fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
 fn accumulator_62_dead_broker_gets_no_advice_about_sizes() {
     let mut test = grown();
     let broker = test.harness.peer.broker(1);
-    (broker.silent, broker.reach) = (true, Reach::BlackHole);
+    broker.silent = true;
+    broker.reach = Reach::BlackHole;
     let sent = queue(&mut test, 0..1_000, 1);
     for outcome in test.outcomes(sent) {
         let error = outcome.expect_err("the only broker is dead").to_string();
@@ -275,7 +283,8 @@ fn accumulator_62_stalled_follower_fails_no_record() {
         let mut test = Test::warm(config, 1, &[1]);
         deliver(&mut test, 2_000, 1);
         test.logs.borrow_mut().produced.clear();
-        let (logs, stalls_until) = (Rc::clone(&test.logs), test.harness.now + secs(27));
+        let logs = Rc::clone(&test.logs);
+        let stalls_until = test.harness.now + secs(27);
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             let reply = logs.borrow_mut().serve(request, cluster);
             let is_appended =
@@ -334,10 +343,12 @@ fn send_to_distant_broker(config: ProducerConfig, megabytes: u64) -> (Vec<usize>
         record_time: Duration::from_nanos(12_500),
         round_trip: Some(ms(50)),
     };
-    let (records, batch_time) = (megabytes * 200, Duration::from_micros(300));
+    let records = megabytes * 200;
+    let batch_time = Duration::from_micros(300);
     let (_, requests) =
         FullSpeed { config, partitions: 6, has_keys: true, records, batch_time }.run_with(load);
-    let (mut kilobytes, mut largest) = (Vec::new(), 0);
+    let mut kilobytes = Vec::new();
+    let mut largest = 0;
     for request in &requests {
         let round_trip = ((request.at - requests[0].at).as_millis() / 50) as usize;
         kilobytes.resize(round_trip + 1, 0);
@@ -413,7 +424,8 @@ fn accumulator_72_request_that_was_too_large_is_resent_with_the_same_batches() {
     {
         let mut test =
             Test::warm(ProducerConfig { compression, retries: 1, ..config() }, 1, &[1; 6]);
-        (test.harness.uplink.closes_above, test.harness.peer.latency) = (Some(limit), ms(50));
+        test.harness.uplink.closes_above = Some(limit);
+        test.harness.peer.latency = ms(50);
         let connects = test.harness.peer.connects.len();
         let took = deliver(&mut test, 14_000, 6);
         let lost = test.harness.peer.connects.len() - connects;
@@ -437,8 +449,10 @@ fn accumulator_72_request_that_was_too_large_is_resent_with_the_same_batches() {
 fn accumulator_72_quota_fails_no_record() {
     for (quota, count) in [(100_000, 4_000), (1_000_000, 15_000)] {
         let mut test = Test::warm(config(), 1, &[1; 6]);
-        let (logs, started_at) = (Rc::clone(&test.logs), test.harness.now);
-        let (mut received, mut muted_until) = (0, started_at);
+        let logs = Rc::clone(&test.logs);
+        let started_at = test.harness.now;
+        let mut received = 0;
+        let mut muted_until = started_at;
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             let topics = request.decode::<ProduceRequest>().topic_data;
             let batches = topics
@@ -530,7 +544,8 @@ fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
             _ => Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT),
         };
         test.logs.borrow_mut().faults.extend(std::iter::repeat_n(fault, 20_000));
-        let (step, share) = (timeout / 400, rng.random_range(0.02..1.0));
+        let step = timeout / 400;
+        let share = rng.random_range(0.02..1.0);
         let value = "x".repeat([10, 4_000][rng.random_range(0..2)]);
         let mut pending = Vec::new();
         if seed >= 24 {
@@ -546,7 +561,8 @@ fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
             }
             test.harness.advance(step);
             pending.retain_mut(|(sent_at, delivery)| {
-                let (age, result) = (test.harness.now - *sent_at, delivery.result());
+                let age = test.harness.now - *sent_at;
+                let result = delivery.result();
                 match &result {
                     Some(result) => {
                         assert!(age >= timeout, "seed {seed}: {result:?} after {age:?}")
@@ -643,7 +659,8 @@ fn unhealthy_60_moving_bytes_raise_no_suspicion() {
 #[test]
 fn unhealthy_61_throttle_time_is_no_silence() {
     let mut test = Test::warm(config(), 1, &[1]);
-    let (logs, is_muted) = (Rc::clone(&test.logs), Cell::new(false));
+    let logs = Rc::clone(&test.logs);
+    let is_muted = Cell::new(false);
     test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
         let (throttle, delay) =
             if is_muted.replace(true) { (ms(0), secs(40)) } else { (secs(40), ms(0)) };
@@ -664,7 +681,8 @@ fn deliver_to_starved_broker(config: ProducerConfig) -> Duration {
     test.logs.borrow_mut().max_batch = 100_000;
     let busy_until = Rc::new(Cell::new(test.harness.now));
     for api in [ApiKey::Produce, ApiKey::Metadata] {
-        let (logs, busy_until) = (Rc::clone(&test.logs), Rc::clone(&busy_until));
+        let logs = Rc::clone(&test.logs);
+        let busy_until = Rc::clone(&busy_until);
         let mut rng = SmallRng::seed_from_u64(api as u64);
         test.harness.peer.script(api, move |request, cluster| {
             let work = ms(if rng.random_bool(0.1) { rng.random_range(600..3_000) } else { 20 });

@@ -295,7 +295,8 @@ fn metadata_69_connection_that_keeps_refusing_is_replaced() {
         test.harness.peer.broker(1).api_versions = VersionRange::new(0, newest);
         test.warm_up(1);
         test.harness.advance(secs(1));
-        let (wrong, logs) = (test.harness.peer.connections_of(1), Rc::clone(&test.logs));
+        let wrong = test.harness.peer.connections_of(1);
+        let logs = Rc::clone(&test.logs);
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             if wrong.contains(&request.connection) {
                 logs.borrow_mut()
@@ -500,7 +501,8 @@ fn connections_60_rotating_name_does_not_starve_a_slow_broker() {
             test.harness.peer.add_address(1, address);
         }
         test.harness.peer.brokers.values_mut().for_each(|broker| broker.delay = delay);
-        let (mut sent, started_at) = (Vec::new(), test.harness.now);
+        let mut sent = Vec::new();
+        let started_at = test.harness.now;
         for address in addresses.iter().cycle() {
             test.harness.peer.dns.insert("b1".to_owned(), Ok(vec![address.ip()]));
             if test.harness.now < started_at + secs(60) {

@@ -309,8 +309,8 @@ fn repeated_not_leader_errors_use_the_backoff() {
         test.fault(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
     let _delivery = test.send_now(0, "a");
-    let (requests, refreshes) =
-        (test.produce_requests(), test.harness.peer.count(ApiKey::Metadata));
+    let requests = test.produce_requests();
+    let refreshes = test.harness.peer.count(ApiKey::Metadata);
     test.harness.advance(secs(10));
     assert!(test.produce_requests() - requests < 20);
     assert!(test.harness.peer.count(ApiKey::Metadata) - refreshes <= 25);

@@ -64,7 +64,8 @@ pub fn batch(base_offset: i64, partition_leader_epoch: i32) -> Vec<u8> {
 #[track_caller]
 pub fn assert_gaps(gaps: &[Duration], expected: &[u64]) {
     for (gap, expected) in gaps.iter().zip(expected) {
-        let (low, high) = (ms(*expected).mul_f64(0.79), ms(*expected).mul_f64(1.21) + ms(5));
+        let low = ms(*expected).mul_f64(0.79);
+        let high = ms(*expected).mul_f64(1.21) + ms(5);
         assert!(*gap >= low && *gap <= high, "{gaps:?} instead of about {expected:?} ms");
     }
     assert!(gaps.len() >= expected.len(), "only {gaps:?}");

@@ -59,7 +59,8 @@ impl Script {
             .then(|| self.refusals.pop_front())
             .flatten()
             .map_or(ErrorCode::NONE, |(_, code)| code);
-        let (topic_id, acquisition_lock_timeout_ms) = (self.topic_id, 30_000);
+        let topic_id = self.topic_id;
+        let acquisition_lock_timeout_ms = 30_000;
         match asked.api {
             ApiKey::FindCoordinator => {
                 let coordinator = Coordinator {
@@ -113,10 +114,8 @@ impl Script {
             }
             _ => {
                 let request: ShareFetchRequest = asked.decode();
-                let (offers, mut partitions) = (
-                    self.offers.entry(asked.broker).or_default(),
-                    BTreeMap::<i32, PartitionData>::new(),
-                );
+                let offers = self.offers.entry(asked.broker).or_default();
+                let mut partitions = BTreeMap::<i32, PartitionData>::new();
                 while let Some(offer) = offers.pop_front_if(|offer| {
                     !is_refused && !partitions.contains_key(&offer.partition_index)
                 }) {
@@ -130,8 +129,8 @@ impl Script {
                         .iter()
                         .map(|b| (b.first_offset, b.last_offset, b.acknowledge_types[0]));
                     let data = partitions.entry(one.partition_index).or_default();
-                    (data.partition_index, data.acknowledge_error_code) =
-                        (one.partition_index, self.acknowledge(one.partition_index, batches));
+                    data.partition_index = one.partition_index;
+                    data.acknowledge_error_code = self.acknowledge(one.partition_index, batches);
                 }
                 let responses = vec![ShareFetchableTopicResponse {
                     topic_id,

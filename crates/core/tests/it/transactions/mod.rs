@@ -111,7 +111,8 @@ fn transactions_05_commit_flushes_and_waits_for_the_records() {
     let mut test = TransactionTest::new(2, &[("linger.ms", "10000")]).initialized();
     test.inject(Produce, Slow(ms(100)));
     test.begin();
-    let (mut delivery, started) = (test.send(1, "v"), test.harness.now);
+    let mut delivery = test.send(1, "v");
+    let started = test.harness.now;
     test.commit().unwrap();
     assert!((ms(100)..ms(120)).contains(&(test.harness.peer.asked(EndTxn)[0].at - started)));
     assert!(delivery.result().unwrap().is_ok());

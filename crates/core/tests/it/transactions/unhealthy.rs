@@ -5,7 +5,8 @@ use crate::support::{Peer, Reach};
 
 fn kill_host(test: &mut TransactionTest, id: i32) {
     let broker = test.harness.peer.broker(id);
-    (broker.silent, broker.reach) = (true, Reach::BlackHole);
+    broker.silent = true;
+    broker.reach = Reach::BlackHole;
 }
 
 fn brokers_asked(test: &TransactionTest, api: ApiKey) -> Vec<i32> {
@@ -102,7 +103,8 @@ fn transactions_20_init_is_repeated_only_after_a_close() {
     assert_eq!(brokers_asked(&test, InitProducerId), [1]);
     test.coordinator.borrow_mut().node = 2;
     test.init().unwrap();
-    let (peer, asked) = (&test.harness.peer, test.harness.peer.asked(InitProducerId));
+    let peer = &test.harness.peer;
+    let asked = test.harness.peer.asked(InitProducerId);
     assert!(!peer.connections_of(1).contains(&asked[0].connection));
     assert!(
         peer.closes.iter().all(|(at, address)| *address != Peer::address(1) || *at <= asked[1].at)
@@ -158,7 +160,8 @@ fn transactions_24_abort_waits_for_no_leader() {
     // The leader is also the coordinator.
     let mut test = TransactionTest::ready(2).with_record(0);
     test.inject(Produce, Slow(secs(20)));
-    let (mut delivery, started) = (test.send_now(0, "v"), test.harness.now);
+    let mut delivery = test.send_now(0, "v");
+    let started = test.harness.now;
     test.abort().unwrap();
     assert_eq!(test.harness.now - started, ms(1));
     assert_eq!(delivery.result(), Some(Err(ProduceError::TransactionAborted)));

@@ -97,7 +97,8 @@ fn decompress_member(
         // larger than the limit.
         let wanted = input.len().saturating_mul(4).max(MIN_ROOM);
         out.reserve(wanted.min((left - (out.len() - start)).saturating_add(1)));
-        let (read, written) = (inflate.total_in(), out.len());
+        let read = inflate.total_in();
+        let written = out.len();
         let status = inflate
             .decompress_vec(input, out, FlushDecompress::None)
             .map_err(|error| failed(&error.to_string()))?;

@@ -291,8 +291,9 @@ impl<C: HookContext> ScriptGroup<C> {
         *self.ends.entry(partition.to_owned()).or_default() += count;
         for member in self.members.values() {
             if let Some(progress) = member.state().assigned.get_mut(partition) {
-                (progress.has_grown, progress.has_grown_unpaused, progress.is_drained) =
-                    (true, true, false);
+                progress.has_grown = true;
+                progress.has_grown_unpaused = true;
+                progress.is_drained = false;
             }
         }
     }

@@ -136,7 +136,8 @@ impl<C: ConsumerContext> Hooks<C> {
             }
             ["resume", partition] if self.state.lock().paused.remove(partition) => {
                 self.state.lock().assigned.entry(partition.to_owned()).and_modify(|progress| {
-                    (progress.is_drained, progress.has_grown_unpaused) = (false, false);
+                    progress.is_drained = false;
+                    progress.has_grown_unpaused = false;
                 });
                 consumer.resume(&parse_list(&[partition]))
             }

@@ -161,7 +161,8 @@ impl<C: HookContext> ScriptMember<C> {
             _ => self.consumer.incremental_unassign(&list),
         };
         if result.is_ok() {
-            let (assigned, names) = (&mut self.state().assigned, partition_names(&list));
+            let assigned = &mut self.state().assigned;
+            let names = partition_names(&list);
             assigned.retain(|name, _| call.starts_with("incremental") && !names.contains(name));
             if !call.ends_with("unassign") {
                 assigned.extend(names.into_iter().map(|name| (name, ReadProgress::default())));
@@ -282,8 +283,8 @@ impl<C: HookContext> ScriptMember<C> {
         handling: &[&str],
         ends: &LogEnds,
     ) {
-        let (name, next_offset) =
-            (format!("{}{}", message.topic(), message.partition()), message.offset() + 1);
+        let name = format!("{}{}", message.topic(), message.partition());
+        let next_offset = message.offset() + 1;
         self.hooks().observe(format!("{source} {name}"), message.offset());
         if let Some(progress) = self.state().assigned.get_mut(&name) {
             progress.next_offset = Some(next_offset);

@@ -128,8 +128,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
-        let (core, removed) =
-            (&self.base_consumer().core, BTreeSet::from_iter(partitions.partitions()));
+        let core = &self.base_consumer().core;
+        let removed = BTreeSet::from_iter(partitions.partitions());
         if !removed.iter().all(|name| core.assignment.lock().partitions.contains_key(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::InvalidArgument.c_name()));
         }
@@ -290,7 +290,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         times: TopicPartitionList,
         timeout: T,
     ) -> KafkaResult<TopicPartitionList> {
-        let (native, timeout) = (&self.client().native, timeout.into());
+        let native = &self.client().native;
+        let timeout = timeout.into();
         let specs = times.offsets().map(|(name, time)| {
             (
                 name.clone(),

@@ -108,7 +108,8 @@ impl<'a> Call<'a> {
         check_subject(subject)?;
         let SchemaRequest { content, id, version } = self.body()?;
         // Clients send 0 or −1 for none.
-        let (id, version) = (id.filter(|id| *id > 0), version.filter(|version| *version > 0));
+        let id = id.filter(|id| *id > 0);
+        let version = version.filter(|version| *version > 0);
         // Confluent's Python client caches the schema of the response, and its deserializer can
         // read only a descriptor.
         let sent = (content.format() == Format::Protobuf).then(|| content.schema.clone());
@@ -238,7 +239,8 @@ impl<'a> Call<'a> {
         candidate: &Candidate,
         versions: &[&Entry],
     ) -> ApiResult<Vec<String>> {
-        let (name, started_at) = (self.level_of(Some(subject)), Instant::now());
+        let name = self.level_of(Some(subject));
+        let started_at = Instant::now();
         let level = Level::parse(name)
             .ok_or_else(|| ApiError::new(500, format!("unknown level {name} in _schemas")))?;
         let mut reasons = Vec::new();
@@ -305,7 +307,8 @@ impl<'a> Call<'a> {
 
     pub(super) fn delete_subject(self, subject: &str) -> ApiResult<Outcome> {
         self.check_writable(Some(subject))?;
-        let (all, active) = (self.subject(subject, true)?, self.state.versions(subject, false));
+        let all = self.subject(subject, true)?;
+        let active = self.state.versions(subject, false);
         let name = format!("Subject '{subject}'");
         let (deleted, records): (_, Vec<_>) = match (active.is_empty(), self.flag("permanent")) {
             (true, true) => {

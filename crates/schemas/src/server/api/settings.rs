@@ -79,8 +79,8 @@ impl<'a> Call<'a> {
             ("PUT", _) => {
                 subject.into_iter().try_for_each(check_subject)?;
                 self.check_writable(subject)?;
-                let (changes, mut values) =
-                    (self.config_changes()?, own.cloned().unwrap_or_default());
+                let changes = self.config_changes()?;
+                let mut values = own.cloned().unwrap_or_default();
                 for (name, value) in &changes {
                     values.insert(
                         if name == "compatibility" { LEVEL } else { name }.to_owned(),

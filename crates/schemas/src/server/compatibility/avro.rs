@@ -38,7 +38,8 @@ impl Check for AvroCheck<'_> {
 
 impl<'a> AvroCheck<'a> {
     fn compare(&mut self, reader: &'a Node, writer: &'a Node) -> bool {
-        let (readers, writers) = (self.reader, self.writer);
+        let readers = self.reader;
+        let writers = self.writer;
         self.descend(|check| match (&reader.kind, &writer.kind) {
             (_, Kind::Union(branches)) => {
                 each(branches, |branch| check.compare(reader, &writers[*branch]))
@@ -88,7 +89,8 @@ impl<'a> AvroCheck<'a> {
     }
 
     fn fields(&mut self, reader: &'a [Field], writer: &'a [Field]) -> bool {
-        let (readers, writers) = (self.reader, self.writer);
+        let readers = self.reader;
+        let writers = self.writer;
         let written: HashMap<_, _> =
             writer.iter().map(|field| (&field.name, &writers[field.node])).collect();
         self.spend(written.len() + reader.len())

@@ -10,7 +10,8 @@ use crate::server::printer::type_name;
 
 pub(super) fn can_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Reason> {
     ProtobufCheck(Walk::default()).run(|check| {
-        let (ours, theirs) = (reader.package_name(), writer.package_name());
+        let ours = reader.package_name();
+        let theirs = writer.package_name();
         if ours != theirs {
             return check
                 .refuse(format!("the reader's package is `{ours}`, and the writer's `{theirs}`"));

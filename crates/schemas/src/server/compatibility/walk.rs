@@ -50,7 +50,8 @@ pub(super) struct Walk<Pair> {
 
 impl<Pair> Default for Walk<Pair> {
     fn default() -> Self {
-        let (assumed, started_at) = (HashMap::new(), Instant::now());
+        let assumed = HashMap::new();
+        let started_at = Instant::now();
         Self {
             path: Vec::new(),
             reasons: Vec::new(),

@@ -64,8 +64,8 @@ async fn schema_server_01_responses_and_error_codes() {
     for line in CONVERSATION.trim().lines() {
         let (request, expected) = line.split_once(" => ").unwrap();
         let (request, body) = request.split_at(request.find(" {").unwrap_or(request.len()));
-        let (response, expected) =
-            (rest.raw(request, "", body).await, expected.parse::<Value>().unwrap());
+        let response = rest.raw(request, "", body).await;
+        let expected = expected.parse::<Value>().unwrap();
         let is_expected = match expected.as_object() {
             Some(fields) => fields.iter().all(|(name, value)| response[name] == *value),
             None => *response.get("error_code").unwrap_or(&response) == expected,
@@ -102,7 +102,8 @@ async fn schema_server_10_avro_is_stored_without_its_comments() {
         let tokens = format!(
             r#"{{ "type" : "fixed" , "name" : "F" , "doc" : "\"//a/*b*/\\" , "size" : {size} }}"#
         );
-        let (subject, plain) = (format!("s{size}"), tokens.replace(' ', ""));
+        let subject = format!("s{size}");
+        let plain = tokens.replace(' ', "");
         let commented = format!(" {tokens} ").replace(' ', comment);
         assert_eq!(rest.register(&subject, "AVRO", &commented).await, index + 1, "{commented}");
         assert_eq!(rest.get(&format!("/schemas/ids/{size}")).await["schema"], plain);
@@ -180,7 +181,8 @@ message Order {
 #[tokio::test]
 async fn schema_server_02_descriptor_is_printed_as_its_text() {
     for text in [PROTO2, PROTO3] {
-        let ((_first, of_text), (_second, of_descriptor)) = (start().await, start().await);
+        let (_first, of_text) = start().await;
+        let (_second, of_descriptor) = start().await;
         let commented = format!("// A comment.\n{}", text.replace("  .", "  "));
         assert_eq!(of_text.register("s", "PROTOBUF", &commented).await, 1);
         assert_eq!(of_text.get("/schemas/ids/1").await["schema"], commented);
@@ -207,7 +209,8 @@ async fn schema_server_07_black_hole_holds_requests_back() {
 #[tokio::test]
 async fn schema_server_07_delay_slows_each_request() {
     let (cluster, rest) = start().await;
-    let (delay, started_at) = (Duration::from_millis(200), Instant::now());
+    let delay = Duration::from_millis(200);
+    let started_at = Instant::now();
     let _fault = cluster.delay_schema_registry(delay).unwrap();
     assert_eq!(rest.get("/subjects").await, json!([]));
     assert!(started_at.elapsed() >= delay);

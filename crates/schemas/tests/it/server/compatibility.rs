@@ -95,8 +95,8 @@ async fn schema_server_05_rules_of_each_format() {
     };
     for (format, table) in [("AVRO", AVRO), ("PROTOBUF", PROTOBUF), ("JSON", JSON)] {
         for (number, line) in table.trim().lines().enumerate() {
-            let (cells, subject): (Vec<_>, _) =
-                (line.split(" | ").collect(), format!("{format}{number}"));
+            let cells: Vec<_> = line.split(" | ").collect();
+            let subject = format!("{format}{number}");
             let id = rest.register(&subject, format, &expand(cells[0])).await;
             let verdict = verdict(&rest, &subject, format, &expand(cells[1])).await;
             assert!(id.is_i64() && verdict.contains(cells[2]), "{line}: {id} {verdict}");
@@ -129,7 +129,8 @@ async fn schema_server_05_level_selects_direction_and_versions() {
         ("double long", "++++-+-"),
     ];
     for (number, (history, expected)) in cases.into_iter().enumerate() {
-        let (subject, mut verdicts) = (format!("s{number}"), String::new());
+        let subject = format!("s{number}");
+        let mut verdicts = String::new();
         let config = format!("PUT /config/{subject}");
         rest.send(&config, &json!({ "compatibility": "NONE" })).await;
         for name in history.split(' ') {
@@ -285,17 +286,20 @@ impl Dice {
 async fn schema_server_06_accepted_change_loses_no_value() {
     let (_cluster, rest) = start().await;
     let count = std::env::var("MILENA_JSON_SCHEMAS").map_or(60, |count| count.parse().unwrap());
-    let (mut dice, mut accepted) = (Dice(1), 0);
+    let mut dice = Dice(1);
+    let mut accepted = 0;
     let values: Vec<_> = (0..400).map(|_| dice.value(2)).collect();
     let fitting = |schema: &Value| -> Vec<bool> {
-        let (mut compiler, mut schemas) = (boon::Compiler::new(), boon::Schemas::new());
+        let mut compiler = boon::Compiler::new();
+        let mut schemas = boon::Schemas::new();
         compiler.set_default_draft(boon::Draft::V7);
         compiler.add_resource("urn:schema", schema.clone()).unwrap();
         let index = compiler.compile("urn:schema", &mut schemas).unwrap();
         values.iter().map(|value| schemas.validate(value, index).is_ok()).collect()
     };
     for number in 0..count {
-        let (writer, subject) = (dice.schema(2), format!("s{number}"));
+        let writer = dice.schema(2);
+        let subject = format!("s{number}");
         assert!(rest.register(&subject, "JSON", &writer.to_string()).await.is_i64(), "{writer}");
         let written = fitting(&writer);
         for _ in 0..5 {

@@ -44,7 +44,8 @@ async fn schema_server_03_write_that_was_given_up_keeps_its_id() {
     let builder = EmbeddedCluster::builder().brokers(2).session_timeout(Duration::from_secs(600));
     let cluster =
         builder.set("replica.lag.time.max.ms", "600000").schema_registry().start().await.unwrap();
-    let (rest, follower) = (Rest::of(&cluster), 3 - cluster.leader("_schemas", 0).unwrap());
+    let rest = Rest::of(&cluster);
+    let follower = 3 - cluster.leader("_schemas", 0).unwrap();
     cluster.pause(follower).unwrap();
     assert!(
         timeout(Duration::from_millis(300), rest.register("a", "AVRO", &fixed(1))).await.is_err()

@@ -152,7 +152,8 @@ impl Proxy {
             return self.rng.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));
         }
         if let Some(passed_kinds) = self.passed_kinds.as_ref().filter(|_| self.is_active()) {
-            let (mut passed_kinds, mut rng) = (passed_kinds.lock(), self.rng.lock());
+            let mut passed_kinds = passed_kinds.lock();
+            let mut rng = self.rng.lock();
             if !passed_kinds.contains(&kind)
                 && rng.percent(40)
                 && let Some((code, is_recoverable)) = real_errors::draw(kind, &mut rng)

@@ -17,7 +17,8 @@ const CLUSTER_ID: &str = "another-cluster";
 pub(super) fn api_versions_request(head: &RequestHead, mut body: Decoder) -> Option<Bytes> {
     let mut request = ApiVersionsRequest::decode(&mut body, head.api_version).ok()?;
     if request.cluster_id.replace(CLUSTER_ID.to_owned())? == CLUSTER_ID {
-        (request.cluster_id, request.node_id) = (None, -1);
+        request.cluster_id = None;
+        request.node_id = -1;
     }
     Some(encode_request(&request, head.api_version, head.correlation_id, None).ok()?.to_bytes())
 }

@@ -36,7 +36,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
         names => (None, names),
     };
     let is_before_kafka_4 = version.is_some_and(|version| version < "4");
-    let (mut count, mut failures) = (0, 0);
+    let mut count = 0;
+    let mut failures = 0;
     for (stage, mut setups) in setups::all() {
         let is_named =
             |text: &str| names.is_empty() || names.iter().any(|name| text.contains(name));

@@ -51,7 +51,8 @@ pub(super) async fn prepare(
 }
 
 async fn wait_for_old_transactions(cluster: &Cluster, count: usize) -> Result<()> {
-    let (mut ticks, mut old) = (interval(Duration::from_secs(1)), 0);
+    let mut ticks = interval(Duration::from_secs(1));
+    let mut old = 0;
     while old < count {
         ticks.tick().await;
         let filter = TransactionFilter::default().states(["Ongoing"]).older_than(LONG_TRANSACTION);
@@ -180,7 +181,8 @@ async fn leave_transaction_open(
 ) -> Result<()> {
     let builder = Producer::builder(cluster.kafka.bootstrap()).transactional(format!("stuck-{id}"));
     let mut producer = builder.transaction_timeout(LIFETIME).build().await?;
-    let (topic, (opened, is_open)) = (id.to_owned(), oneshot::channel());
+    let topic = id.to_owned();
+    let (opened, is_open) = oneshot::channel();
     let task = tokio::spawn(async move {
         let mut transaction = producer.begin().await?;
         if let Some(member) = member {

@@ -64,8 +64,9 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) async fn start(stage: &Stage, version: Option<&str>) -> Result<Self> {
-        let (folder, ca, now) =
-            (tempfile::tempdir()?, CertificateAuthority::new()?, SystemTime::now());
+        let folder = tempfile::tempdir()?;
+        let ca = CertificateAuthority::new()?;
+        let now = SystemTime::now();
         let path = |name: &str| folder.path().join(name).display().to_string();
         for (name, end) in
             [("broker", now + 365 * DAY), ("soon", now + 10 * DAY), ("expired", now - DAY)]
@@ -78,11 +79,13 @@ impl Cluster {
         let closed = TcpSocket::new_v4()?;
         closed.bind(([127, 0, 0, 1], 0).into())?;
         let embedded = || EmbeddedCluster::builder().brokers(1).memory().start();
-        let (other, dead) = (embedded().await?, embedded().await?);
+        let other = embedded().await?;
+        let dead = embedded().await?;
         let black_hole = dead.black_hole(1)?;
 
         let mut builder = secured_kafka(stage, version, &path("broker"));
-        let (mut listeners, mut proxies) = (vec!["SECURE"], Vec::new());
+        let mut listeners = vec!["SECURE"];
+        let mut proxies = Vec::new();
         if stage.has_broken_listeners && stage.brokers == 1 {
             listeners.extend(["DOCKER", "CLOSED", "FOREIGN", "SOON", "EXPIRED", "MUTUAL"]);
             for (name, address) in [

@@ -108,7 +108,8 @@ impl Readers {
         &mut self,
         mut is_done: impl FnMut(&ReadCounts) -> Result<bool>,
     ) -> Result<()> {
-        let (started_at, mut ticks) = (Instant::now(), interval(Duration::from_millis(50)));
+        let started_at = Instant::now();
+        let mut ticks = interval(Duration::from_millis(50));
         loop {
             let mut are_done = true;
             for (library, program, history) in &mut self.readers {
@@ -146,8 +147,9 @@ impl Readers {
             self.readers[0].2.counts == self.readers[1].2.counts,
             "the readers have read different records"
         );
-        let (mut consumer, mut written, mut ends) =
-            (from_beginning(bootstrap, OUTPUT, "read_uncommitted")?, 0, 0);
+        let mut consumer = from_beginning(bootstrap, OUTPUT, "read_uncommitted")?;
+        let mut written = 0;
+        let mut ends = 0;
         while ends < i64::from(PARTITIONS) {
             for record in &consumer.poll().await?.context("the consumer was closed")? {
                 ends += i64::from(record?.key.is_some_and(|key| key == END));

@@ -15,7 +15,8 @@ const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/java/WordCoun
 const LINES_PER_ROUND: i32 = 10_000;
 
 pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
-    let (bootstrap, state) = (brokers.bootstrap(), tempfile::tempdir()?);
+    let bootstrap = brokers.bootstrap();
+    let state = tempfile::tempdir()?;
     create_topic(&bootstrap, INPUT).await?;
     create_topic(&bootstrap, OUTPUT).await?;
     let start = || {
@@ -24,8 +25,10 @@ pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
             &[&bootstrap, INPUT, OUTPUT, &state.path().to_string_lossy()],
         )
     };
-    let (mut streams, mut readers) = (start()?, Readers::start(&bootstrap, Series::Key)?);
-    let (producer, mut expected) = (Producer::builder(&bootstrap).build()?, BTreeMap::new());
+    let mut streams = start()?;
+    let mut readers = Readers::start(&bootstrap, Series::Key)?;
+    let producer = Producer::builder(&bootstrap).build()?;
+    let mut expected = BTreeMap::new();
     let mut words = send_lines(&producer, &mut expected).await?;
     wait_for_words(&mut readers, &mut streams, words).await?;
     for topic in VICTIMS {

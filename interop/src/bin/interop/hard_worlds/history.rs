@@ -56,7 +56,8 @@ impl RunHistory {
                 return Ok(());
             }
             "record" => {
-                let (partition, number) = (number()?, number()?);
+                let partition = number()?;
+                let number = number()?;
                 self.reads.add_ordered(&format!("{process} {partition}"), number);
                 return Ok(());
             }
@@ -65,7 +66,8 @@ impl RunHistory {
             "refused" | "aborted" => SendStatus::NotWritten,
             _ => bail!("invalid line: {line}"),
         };
-        let (first, count) = (number()?, number()?);
+        let first = number()?;
+        let count = number()?;
         if matches!(kind, "failed" | "refused") {
             self.failed_records += count;
             self.first_error.get_or_insert_with(|| line.to_owned());

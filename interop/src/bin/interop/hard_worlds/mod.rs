@@ -177,8 +177,10 @@ impl ComparisonCase<'_> {
         let play = |client: ClientKind| {
             let result = WorldRun::play(world, client, environment).context(client.name())?;
             let remark = result.remark.map(|remark| format!(" ({remark})")).unwrap_or_default();
-            let (figures, kilobytes) = (describe(&result.figures), result.figures.kilobytes);
-            let (name, report) = (client.name(), result.report);
+            let figures = describe(&result.figures);
+            let kilobytes = result.figures.kilobytes;
+            let name = client.name();
+            let report = result.report;
             eprintln!("{:40} {name:10} {kilobytes} kB, {figures}{remark}; {report}", world.name);
             anyhow::Ok(result.figures)
         };
@@ -212,7 +214,8 @@ impl ComparisonCase<'_> {
     }
 
     fn failure(&self) -> Option<String> {
-        let (world, [ours, theirs]) = (&self.world.name, self.clients.map(ClientKind::name));
+        let world = &self.world.name;
+        let [ours, theirs] = self.clients.map(ClientKind::name);
         match (&self.error, self.verdict()) {
             (Some(error), _) => Some(format!("{world} could not be played: {error:#}")),
             (None, Verdict::Worse(names)) => {

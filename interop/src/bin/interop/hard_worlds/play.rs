@@ -116,8 +116,8 @@ impl<'a> WorldRun<'a> {
         self.proxy.close_connections();
         if self.world.role != Role::Consume {
             let RunEnvironment { cluster, launcher, .. } = self.environment;
-            let (reader, id) =
-                (launcher.start_reader(output_topic, &cluster.bootstrap())?, next_id());
+            let reader = launcher.start_reader(output_topic, &cluster.bootstrap())?;
+            let id = next_id();
             reader.finish()?.iter().try_for_each(|line| self.history.add_line(id, line))?;
         }
         let (figures, report) = self.history.figures();
@@ -273,7 +273,8 @@ impl<'a> WorldRun<'a> {
                 "the input has failed: {:?}",
                 self.history.first_error
             );
-            let (cluster, sent) = (self.environment.cluster, i64::try_from(self.sent_records)?);
+            let cluster = self.environment.cluster;
+            let sent = i64::try_from(self.sent_records)?;
             self.wait_until("the commits", |run| {
                 cluster.committed_records(&run.topic) >= Some(sent)
             })?;

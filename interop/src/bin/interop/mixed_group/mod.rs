@@ -128,7 +128,8 @@ impl<'a> Case<'a> {
     /// Waits until the members share the partitions evenly, and have committed records that are not
     /// sent yet. Returns that offset.
     async fn wait_for_progress(&mut self) -> Result<i64> {
-        let (offset, started_at) = (*self.sent.borrow() + 2, Instant::now());
+        let offset = *self.sent.borrow() + 2;
+        let started_at = Instant::now();
         while !self.members.have_reached(offset) {
             ensure!(
                 started_at.elapsed() < TIMEOUT,

@@ -40,7 +40,8 @@ pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
         clusters => clusters.to_vec(),
     };
     for cluster in clusters {
-        let (started_at, mut case) = (Instant::now(), QueueCase::start(cluster).await?);
+        let started_at = Instant::now();
+        let mut case = QueueCase::start(cluster).await?;
         let report = case.run().await.with_context(|| {
             let tails = case
                 .workers

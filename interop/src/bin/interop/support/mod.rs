@@ -56,7 +56,8 @@ pub(crate) fn input_sends(end: i64, sent: i64) -> [(Vec<(i64, i64)>, SendStatus)
 /// Waits until all replicas of the topics are in sync. Returns the leader of the first partition of
 /// the first topic.
 pub(crate) async fn wait_for_replicas(admin: &Admin, topics: &[&str]) -> Result<i32> {
-    let (started_at, mut ticks) = (Instant::now(), interval(TICK));
+    let started_at = Instant::now();
+    let mut ticks = interval(TICK);
     loop {
         let topics = admin.describe_topics(topics.iter().copied()).await?.all()?;
         if topics
@@ -74,7 +75,8 @@ pub(crate) async fn wait_for_replicas(admin: &Admin, topics: &[&str]) -> Result<
 /// Sends records whose value is their offset, until `count` has no receiver. A lost record shows as
 /// a wrong value in the next one.
 async fn produce(producer: Producer, topic: String, count: watch::Sender<i64>) -> Result<()> {
-    let (mut ticks, mut offset) = (interval(TICK), 0);
+    let mut ticks = interval(TICK);
+    let mut offset = 0;
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while count.send(offset).is_ok() {
         ticks.tick().await;

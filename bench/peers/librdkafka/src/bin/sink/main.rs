@@ -41,7 +41,8 @@ fn cpu_seconds() -> f64 {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args = Args::parse();
     let table = Table::create(&args.database).await?;
-    let (start, cpu_before) = (Instant::now(), cpu_seconds());
+    let start = Instant::now();
+    let cpu_before = cpu_seconds();
     let consumer: BaseConsumer = ClientConfig::new()
         .set("bootstrap.servers", &args.bootstrap)
         .set("group.id", &args.group)
@@ -50,7 +51,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .set("fetch.queue.backoff.ms", "10")
         .create()?;
     consumer.subscribe(&[&args.topic])?;
-    let (mut batch, mut stored) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut stored = 0;
     while stored < args.records {
         while batch.len() < args.max_records {
             let Some(message) = consumer.poll(MAX_WAIT) else { break };

@@ -48,8 +48,10 @@ impl Table {
     pub async fn print_results(&self, wall_s: f64, cpu_s: f64) -> Result<(), Error> {
         let totals =
             self.client.query_one("SELECT count(*), sum(length(value)) FROM records", &[]).await?;
-        let (records, bytes): (i64, i64) = (totals.get(0), totals.get(1));
-        let (rate, cpu_us) = (records as f64 / wall_s, cpu_s * 1e6 / records as f64);
+        let records: i64 = totals.get(0);
+        let bytes: i64 = totals.get(1);
+        let rate = records as f64 / wall_s;
+        let cpu_us = cpu_s * 1e6 / records as f64;
         println!(
             r#"{{"consumed":{records},"bytes":{bytes},"rec_per_s":{rate},"cpu_us_per_rec":{cpu_us}}}"#
         );

@@ -713,7 +713,9 @@ fn fencing_09_alter_partition_checks_all_epochs() {
         partition_epoch: 0,
         isr,
     };
-    let (one, two, three) = (cluster.epoch(1), cluster.epoch(2), cluster.epoch(3));
+    let one = cluster.epoch(1);
+    let two = cluster.epoch(2);
+    let three = cluster.epoch(3);
     let cases = [
         (
             1,

@@ -450,7 +450,8 @@ impl World {
             partition_epoch: partition.partition_epoch,
             isr,
         };
-        let (broker, epoch) = (partition.leader, leader.broker_epoch);
+        let broker = partition.leader;
+        let epoch = leader.broker_epoch;
         let responses =
             self.controllers[at].engine.handle_alter_partition(broker, epoch, &[change]);
         // Ignore errors: the checks prove that a rejected request changes nothing.

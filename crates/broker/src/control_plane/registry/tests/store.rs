@@ -88,7 +88,8 @@ fn save_all(fs: &SharedFileSystem, states: &[RegistryState]) -> RegistryStore {
 
 #[test]
 fn registry_01_crash_at_every_byte_keeps_whole_changes() {
-    let (fs, states) = (MemoryFileSystem::shared(), history());
+    let fs = MemoryFileSystem::shared();
+    let states = history();
     save_all(&fs, &states);
     let log = read_log(&fs);
     assert_eq!(log.split_inclusive(|byte| *byte == b'\n').count(), states.len() - 1);
@@ -148,7 +149,8 @@ fn registry_02_change_is_one_small_write_and_one_sync() {
 #[test]
 fn registry_02_snapshot_replaces_a_long_log() {
     let fs = MemoryFileSystem::shared();
-    let (mut store, mut state) = (store(&fs), history().remove(0));
+    let mut store = store(&fs);
+    let mut state = history().remove(0);
     for round in 0..100 {
         state = after(&state, |state| set(state, Some(&format!("{round:10000}"))));
         store.save(&state).unwrap();
@@ -160,7 +162,8 @@ fn registry_02_snapshot_replaces_a_long_log() {
 #[test]
 fn registry_03_change_with_a_failed_sync_does_not_return() {
     for truncation_fails in [false, true] {
-        let ((faults, fs), states) = (faulty(), history());
+        let (faults, fs) = faulty();
+        let states = history();
         let mut store = save_all(&fs, &states[..2]);
         faults.fail_syncs(true);
         faults.fail_truncates(truncation_fails);

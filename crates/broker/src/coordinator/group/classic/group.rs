@@ -311,7 +311,8 @@ impl ClassicGroup {
                     } else {
                         // A client without `skip_assignment` would compute an assignment, so it
                         // must not see that it is the leader.
-                        (joined.leader, joined.members) = (leader_before, Vec::new());
+                        joined.leader = leader_before;
+                        joined.members = Vec::new();
                     }
                     JoinResult::Joined(joined)
                 });
@@ -638,8 +639,8 @@ impl ClassicGroup {
         old_id: &str,
         now: Instant,
     ) {
-        let (member_id, skips_assignment) =
-            (join.member_id.clone(), join.supports_skipping_assignment);
+        let member_id = join.member_id.clone();
+        let skips_assignment = join.supports_skipping_assignment;
         let leader_before = self.leader.clone().unwrap_or_default();
         let mut member = Member::new(join, &self.memory, now);
         if let Some(old) = self.members.get(old_id) {
@@ -748,7 +749,9 @@ impl ClassicGroup {
         });
         if self.members.is_empty() {
             self.generation += 1;
-            (self.state, self.protocol, self.leader) = (ClassicGroupState::Empty, None, None);
+            self.state = ClassicGroupState::Empty;
+            self.protocol = None;
+            self.leader = None;
             self.pending_write = Some(PendingWrite::Empty);
             return;
         }

@@ -119,7 +119,8 @@ pub(crate) fn heartbeat(
     group: &ConsumerGroup,
     sender: &MemberInGeneration,
 ) -> Result<(), ErrorCode> {
-    let (group_id, id) = (&sender.group_id, &sender.member_id);
+    let group_id = &sender.group_id;
+    let id = &sender.member_id;
     let member = find_classic_member(group, id, sender.instance_id.as_deref(), sender.generation)?;
     if group.is_assigning() || is_hash_unchecked(context, group_id) {
         // A Heartbeat shares its turn with other requests of the group, so it must not write.

@@ -253,7 +253,8 @@ impl<'a> GroupDraft<'a> {
         id: &str,
         owned: OwnedPartitions<'_>,
     ) -> bool {
-        let (group, current) = (&self.group, self.group.current(id));
+        let group = &self.group;
+        let current = self.group.current(id);
         if current.is_reconciled_to(group.target_epoch()) && self.records.is_empty() {
             return false;
         }

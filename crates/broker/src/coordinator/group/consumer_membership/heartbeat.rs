@@ -103,7 +103,8 @@ fn update_member(
     draft: &mut GroupDraft<'_>,
     heartbeat: &ConsumerHeartbeat,
 ) -> Result<(), GroupRefusal> {
-    let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
+    let request = &heartbeat.request;
+    let id = &heartbeat.request.member_id;
     let member = if request.member_epoch == JOIN_EPOCH {
         take_over_instance(draft, request)?;
         // A member that joins again states its whole subscription. As in Kafka, it keeps any other
@@ -193,7 +194,8 @@ fn reconcile(
     draft: &mut GroupDraft<'_>,
     heartbeat: &ConsumerHeartbeat,
 ) -> Result<(i32, Option<Assignment>), GroupRefusal> {
-    let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
+    let request = &heartbeat.request;
+    let id = &heartbeat.request.member_id;
     let has_missed_response = request.member_epoch != draft.group.current(id).epoch;
     let has_changed =
         draft.reconcile(context, id, OwnedPartitions(request.topic_partitions.as_deref()));
@@ -241,8 +243,10 @@ pub(super) fn refresh_patterns(
     sessions.is_resolving = true;
     sessions.resolved_acls = acls;
     sessions.resolved = Some((context.now, SeenCluster::new(context.cluster)));
-    let (group_id, patterns) = (draft.id.to_owned(), patterns.clone());
-    let (cluster, may_describe) = (Arc::clone(context.cluster), Arc::clone(may_describe));
+    let group_id = draft.id.to_owned();
+    let patterns = patterns.clone();
+    let cluster = Arc::clone(context.cluster);
+    let may_describe = Arc::clone(may_describe);
     let resolve = move |pattern: &String| {
         (pattern.clone(), matching_topics(pattern, &cluster, &may_describe))
     };

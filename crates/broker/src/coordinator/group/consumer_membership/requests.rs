@@ -36,7 +36,8 @@ impl ConsumerHeartbeat {
     pub(super) fn validate(&self, config: &ConsumerGroupConfig) -> Result<(), GroupRefusal> {
         let request = &self.request;
         let is_blank = |text: &str| text.trim().is_empty();
-        let (epoch, joins) = (request.member_epoch, request.member_epoch == JOIN_EPOCH);
+        let epoch = request.member_epoch;
+        let joins = request.member_epoch == JOIN_EPOCH;
         let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
         let faults = [
             (is_blank(&request.member_id), "MemberId is empty."),
@@ -185,7 +186,8 @@ pub(crate) fn check_commit(
     committer: &MemberInGeneration,
     mut partitions: impl Iterator<Item = (Uuid, i32)>,
 ) -> Result<(), ErrorCode> {
-    let (id, epoch) = (&committer.member_id, committer.generation);
+    let id = &committer.member_id;
+    let epoch = committer.generation;
     if epoch < 0 && group.members.is_empty() {
         return Ok(());
     }

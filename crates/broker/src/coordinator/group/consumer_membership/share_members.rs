@@ -43,7 +43,8 @@ pub(crate) fn heartbeat(
     heartbeat: &ShareHeartbeat,
 ) -> ShareHeartbeatResult {
     handle(context, heartbeat).unwrap_or_else(|refusal| {
-        let (error_code, error_message) = (refusal.code, Some(refusal.message));
+        let error_code = refusal.code;
+        let error_message = Some(refusal.message);
         (ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }, None)
     })
 }
@@ -67,7 +68,8 @@ fn handle(
     context: &mut GroupContext<'_>,
     heartbeat: &ShareHeartbeat,
 ) -> Result<ShareHeartbeatResult, GroupRefusal> {
-    let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
+    let request = &heartbeat.request;
+    let id = &heartbeat.request.member_id;
     validate(request)?;
     if request.member_epoch != JOIN_EPOCH && context.state.share(&request.group_id).is_none() {
         return Err(group_not_found(context, &request.group_id, "share"));
@@ -112,7 +114,8 @@ fn handle(
     };
     let change = begin_initialization(context, &draft);
     draft.write(context);
-    let (group_id, id) = (request.group_id.clone(), id.clone());
+    let group_id = request.group_id.clone();
+    let id = id.clone();
     // The session timeout depends on the type of the group, which a new group has only after the
     // write.
     context.after_write(move |context, _| {
@@ -131,7 +134,8 @@ fn update_member(
     draft: &mut GroupDraft<'_>,
     heartbeat: &ShareHeartbeat,
 ) -> Result<(), GroupRefusal> {
-    let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
+    let request = &heartbeat.request;
+    let id = &heartbeat.request.member_id;
     if request.member_epoch != JOIN_EPOCH {
         find_member(&draft.group, id, None)?;
         check_epoch(draft.group.current(id), request.member_epoch, NOT_OWNED)?;

@@ -189,7 +189,8 @@ pub(crate) fn complete(
     });
     if topics != group.topics {
         let mut draft = GroupDraft::of(group_id, &group.membership);
-        (draft.share_topics, draft.needs_epoch) = (Some(&topics), true);
+        draft.share_topics = Some(&topics);
+        draft.needs_epoch = true;
         draft.write(context);
         context.write(GroupRecord::Share(group_id.to_owned(), ShareGroupRecord::Topics(topics)));
     }

@@ -247,7 +247,8 @@ fn topics_to_value(topics: &ShareTopics) -> ShareGroupStatePartitionMetadataValu
     let mut value = ShareGroupStatePartitionMetadataValue::default();
     for (&topic_id, topic) in topics {
         let listed = |partitions: &BTreeSet<i32>| {
-            let (topic_name, partitions) = (topic.name.clone(), Vec::from_iter(partitions.clone()));
+            let topic_name = topic.name.clone();
+            let partitions = Vec::from_iter(partitions.clone());
             (!partitions.is_empty()).then_some(TopicPartitionsInfo {
                 topic_id,
                 topic_name,

@@ -260,7 +260,8 @@ fn coordinator_09_heartbeat_in_a_rebalance_renews_the_session() {
 #[test]
 fn coordinator_09_join_on_a_closed_connection_does_not_count() {
     let mut groups = Groups::pair();
-    let (closed, mut waiting) = (groups.join("m1"), groups.join(""));
+    let closed = groups.join("m1");
+    let mut waiting = groups.join("");
     drop(closed);
     let _m2 = groups.join("m2");
     assert!(waiting.try_receive().is_none(), "m1 has not joined");

@@ -320,7 +320,8 @@ fn coordinator_52_description_has_current_and_target() {
         (group.group_state.as_str(), group.group_epoch, group.assignment_epoch),
         ("Reconciling", 3, 3)
     );
-    let (a, b) = (&group.members[0], &group.members[1]);
+    let a = &group.members[0];
+    let b = &group.members[1];
     assert_eq!(
         (a.member_epoch, a.member_type, a.subscribed_topic_names.concat()),
         (2, 1, "t".to_owned())

@@ -85,7 +85,8 @@ pub(super) fn classic_partitions(assignment: &Bytes) -> Vec<i32> {
 impl Groups {
     /// Sends a heartbeat of a client that may describe all topics but `hidden_topic`.
     pub(super) fn submit_heartbeat(&mut self, request: Request) -> PendingResponse<Response> {
-        let (client_id, client_host) = ("c".to_owned(), "/127.0.0.1".to_owned());
+        let client_id = "c".to_owned();
+        let client_host = "/127.0.0.1".to_owned();
         let hidden = self.hidden_topic;
         let heartbeat = ConsumerHeartbeat {
             request,
@@ -131,7 +132,8 @@ impl Groups {
             topic: "t".to_owned(),
             partitions: partitions.to_vec(),
         };
-        let (topics, owned_partitions) = (vec!["t".to_owned()], vec![owned]);
+        let topics = vec!["t".to_owned()];
+        let owned_partitions = vec![owned];
         let subscription =
             ConsumerProtocolSubscription { topics, owned_partitions, ..Default::default() };
         self.join_as(member_id, |join| {

@@ -42,7 +42,8 @@ fn coordinator_46_group_record_has_all_member_fields() {
 #[test]
 fn coordinator_48_unfinished_rebalance_begins_again() {
     let mut groups = Groups::pair();
-    let (first, second) = (groups.join("m1"), groups.join("m2"));
+    let first = groups.join("m1");
+    let second = groups.join("m2");
     groups.shard.change_leader();
     drop((first, second));
     assert_eq!(groups.heartbeat("m1", 3), Err(ErrorCode::ILLEGAL_GENERATION));
@@ -131,7 +132,8 @@ fn coordinator_40_records_of_earlier_versions_are_read() {
     value.string("note", false, "metadata").unwrap();
     value.i64(1_000);
     value.i64(2_000);
-    let (key, value) = (key.finish().concat().into(), value.finish().concat().into());
+    let key = key.finish().concat().into();
+    let value = value.finish().concat().into();
     let Ok(Some(GroupRecord::Offset(key, Some(value)))) = GroupRecord::decode(key, Some(value))
     else {
         panic!("no offset")

@@ -66,7 +66,8 @@ fn coordinator_27_upgrade_ends_a_waiting_sync() {
 
 #[test]
 fn coordinator_28_impossible_upgrade_leaves_the_group_alone() {
-    let (mut by_policy, mut too_large) = (classic(), classic());
+    let mut by_policy = classic();
+    let mut too_large = classic();
     by_policy.shard.config.broker.consumer.migration_policy = Policy::Downgrade;
     too_large.shard.config.broker.consumer.max_size = 0;
     let custom =

@@ -248,7 +248,8 @@ fn key() -> OperationKey {
 }
 
 fn member(member_id: &str, generation: i32) -> MemberInGeneration {
-    let (group_id, member_id) = ("g".to_owned(), member_id.to_owned());
+    let group_id = "g".to_owned();
+    let member_id = member_id.to_owned();
     MemberInGeneration {
         group_id,
         member_id,

@@ -139,7 +139,8 @@ fn metadata_cannot_grow_over_the_memory_limit() {
 fn coordinator_36_offsets_expire_after_the_last_member() {
     let mut groups = Groups::pair();
     let offset = |groups: &Groups, topic_id| offset(topic_id, 7, groups.shard.now_ms);
-    let (subscribed, other) = (offset(&groups, 1), offset(&groups, 2));
+    let subscribed = offset(&groups, 1);
+    let other = offset(&groups, 2);
     assert_eq!(response_of(groups.commit(member("m1", 2), "t", subscribed)), Ok(()));
     assert_eq!(response_of(groups.commit(member("m1", 2), "u", other)), Ok(()));
     let live = |groups: &mut Groups, time: Duration| {

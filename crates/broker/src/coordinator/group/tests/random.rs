@@ -58,7 +58,8 @@ impl Client {
             match joining.try_receive() {
                 Some(Ok(JoinResult::Joined(joined))) => {
                     self.joining = None;
-                    (self.id, self.generation) = (joined.member_id, joined.generation);
+                    self.id = joined.member_id;
+                    self.generation = joined.generation;
                     let assignor = Bytes::from(self.id.clone());
                     let assign =
                         |(id, ..): &(String, Option<String>, Bytes)| (id.clone(), assignor.clone());
@@ -118,7 +119,8 @@ impl Client {
 fn members_agree_through_refused_writes_and_new_coordinators() {
     for seed in 0..200 {
         let mut random = Random(seed);
-        let (mut groups, mut assignors) = (Groups::new(), Assignors::default());
+        let mut groups = Groups::new();
+        let mut assignors = Assignors::default();
         let mut clients: Vec<Client> = (0..4).map(|_| Client::default()).collect();
         for _ in 0..300 {
             match random.below(40) {

@@ -57,7 +57,8 @@ impl MixedClient {
     }
 
     fn send_request(&mut self, groups: &mut Groups) -> InFlight {
-        let (id, epoch) = (&self.id, self.epoch);
+        let id = &self.id;
+        let epoch = self.epoch;
         match (self.protocol, std::mem::take(&mut self.must_report)) {
             (Protocol::Consumer, true) => {
                 InFlight::ConsumerHeartbeat(groups.submit_heartbeat(full(id, epoch, &self.owned)))
@@ -93,7 +94,8 @@ impl MixedClient {
             InFlight::Join(pending) => {
                 if let Some(JoinResult::Joined(joined)) = pending.try_receive().transpose()? {
                     let assignments = assign_as_leader(&joined);
-                    (self.id, self.epoch) = (joined.member_id, joined.generation);
+                    self.id = joined.member_id;
+                    self.epoch = joined.generation;
                     self.in_flight =
                         Some(InFlight::Sync(groups.sync_bytes(&self.id, self.epoch, assignments)));
                 }
@@ -117,7 +119,8 @@ impl MixedClient {
     }
 
     fn handle_error(&mut self, error: ErrorCode) {
-        (self.in_flight, self.must_report) = (None, true);
+        self.in_flight = None;
+        self.must_report = true;
         if error == ErrorCode::UNKNOWN_MEMBER_ID && self.protocol != Protocol::Consumer {
             self.id.clear();
         }
@@ -127,7 +130,8 @@ impl MixedClient {
             ErrorCode::REBALANCE_IN_PROGRESS,
         ];
         if !retriable.contains(&error) {
-            (self.epoch, self.owned) = (0, Vec::new());
+            self.epoch = 0;
+            self.owned = Vec::new();
         }
     }
 
@@ -192,7 +196,8 @@ fn owned_partitions(groups: &Groups, clients: &mut [MixedClient]) -> Vec<i32> {
 fn coordinator_29_no_partition_has_two_owners_under_faults() {
     let mut conversions = 0;
     for seed in 0..100 {
-        let (mut random, mut groups) = (Random(seed), Groups::new());
+        let mut random = Random(seed);
+        let mut groups = Groups::new();
         groups.set_topic("t", 1, PARTITIONS as usize);
         let mut clients: Vec<_> = (0..3).map(|_| MixedClient::new(&mut random)).collect();
         for _ in 0..600 {

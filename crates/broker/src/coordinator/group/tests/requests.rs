@@ -94,7 +94,8 @@ impl Requests {
             port: 1,
         };
         let info = BrokerInfo { id: config.node_id, rack: None, endpoints: vec![endpoint] };
-        let (gate, faults) = (TaskGate::new(Handle::current()), BrokerFaults::none(config.node_id));
+        let gate = TaskGate::new(Handle::current());
+        let faults = BrokerFaults::none(config.node_id);
         Self(KafkaApis::new(Arc::new(
             create_context(
                 config,

@@ -77,7 +77,8 @@ fn coordinator_35_later_commit_in_the_log_wins() {
 
 #[test]
 fn coordinator_35_open_transaction_holds_off_expiry() {
-    let (mut groups, month) = (Groups::new(), Duration::from_hours(30 * 24));
+    let mut groups = Groups::new();
+    let month = Duration::from_hours(30 * 24);
     groups.commit_as("", -1).unwrap();
     groups.commit_in(1, member("", -1), 9).unwrap();
     groups.shard.advance(month);
@@ -109,7 +110,8 @@ fn commit_marker_does_not_restore_a_deleted_group() {
 fn full_shard_lets_a_transaction_replace_offsets() {
     let mut groups = Groups::pair();
     groups.commit_as("m1", 2).unwrap();
-    let (mut count, mut bytes) = (0, MAX_STATE_BYTES / 32);
+    let mut count = 0;
+    let mut bytes = MAX_STATE_BYTES / 32;
     while bytes > 0 {
         let other = MemberInGeneration { group_id: format!("other-{count}"), ..member("", -1) };
         let large = OffsetCommitValue { metadata: "x".repeat(bytes), ..offset(1, 7, 0) };

@@ -344,7 +344,8 @@ async fn offsets(table: &mut RightsTable) {
 }
 
 async fn groups(table: &mut RightsTable) {
-    let (describe, read) = ([on_group(Describe)], [on_group(Read)]);
+    let describe = [on_group(Describe)];
+    let read = [on_group(Read)];
     table.hides(ListGroupsRequest::default(), "\"g\"", on_group(Describe)).await;
     table.hides(ListGroupsRequest::default(), "hidden", on_cluster(Describe)).await;
     table.needs(..4, message!(FindCoordinatorRequest { key: "g".into() }), &describe).await;
@@ -371,7 +372,8 @@ async fn groups(table: &mut RightsTable) {
 async fn share_groups(table: &mut RightsTable) {
     let on_queue =
         |operation| AclBinding::allow("User:alice", operation, ResourcePattern::group("q"));
-    let (id, read) = (topic_id(&table.broker, "t"), [on_queue(Read), on_topic(Read, "t")]);
+    let id = topic_id(&table.broker, "t");
+    let read = [on_queue(Read), on_topic(Read, "t")];
     let describe = [on_queue(Describe), on_topic(Describe, "t")];
     let topic = AlterShareGroupOffsetsRequestTopic {
         topic_name: "t".into(),
@@ -476,7 +478,8 @@ fn state_request<R: StateRequest>() -> R {
 }
 
 async fn cluster(table: &mut RightsTable) {
-    let (describe, alter) = ([on_cluster(Describe)], [on_cluster(Alter)]);
+    let describe = [on_cluster(Describe)];
+    let alter = [on_cluster(Alter)];
     table.needs(.., ApiVersionsRequest::default(), &[]).await;
     table.needs(.., DescribeClusterRequest::default(), &[]).await;
     table.hides(DescribeLogDirsRequest { topics: None }, "secret", on_cluster(Describe)).await;

@@ -311,7 +311,8 @@ impl Cluster {
         // Start with empty logs, without the roles that `new` has assigned.
         for broker in cluster.brokers.values_mut() {
             broker.local = Some(Local::open(&broker.fs, broker.id, 0));
-            (broker.fetcher, broker.request) = (None, None);
+            broker.fetcher = None;
+            broker.request = None;
         }
         cluster
     }
@@ -448,7 +449,9 @@ impl Cluster {
         if self.rng.random_bool(0.5) {
             broker.high_watermark_checkpoint = local.state.high_watermark();
         }
-        (broker.fetcher, broker.request, broker.alter_partition) = (None, None, None);
+        broker.fetcher = None;
+        broker.request = None;
+        broker.alter_partition = None;
         if self.controller.is_some() {
             return;
         }
@@ -533,8 +536,8 @@ impl Cluster {
             return;
         };
         let leader = *leader;
-        let (lose_request, lose_response) =
-            (self.rng.random_bool(loss), self.rng.random_bool(loss));
+        let lose_request = self.rng.random_bool(loss);
+        let lose_response = self.rng.random_bool(loss);
         let outcome = match self.local(leader).filter(|_| !lose_request) {
             None => None,
             Some(local) => match &request {
@@ -575,8 +578,8 @@ impl Cluster {
         let Some(request) = self.brokers.get_mut(&id).unwrap().alter_partition.take() else {
             return;
         };
-        let (lose_request, lose_response) =
-            (self.rng.random_bool(loss), self.rng.random_bool(loss));
+        let lose_request = self.rng.random_bool(loss);
+        let lose_response = self.rng.random_bool(loss);
         let mut result = AlterPartitionResult::Failed(ErrorCode::REQUEST_TIMED_OUT);
         if !lose_request {
             result = self.decide(id, &request);
@@ -708,7 +711,8 @@ impl Cluster {
     fn check_leaders(&mut self) {
         for broker in self.brokers.values() {
             let Some(local) = &broker.local else { continue };
-            let (state, end) = (&local.state, local.log.log_end_offset());
+            let state = &local.state;
+            let end = local.log.log_end_offset();
             assert!(state.high_watermark() <= end, "broker {}: {state:?}", broker.id);
             assert_eq!(state.log_end_offset(), end);
             if state.role() == Role::Leader {
@@ -778,7 +782,8 @@ fn run(mut cluster: Cluster) -> Cluster {
 
 #[test]
 fn replication_27_and_28_random_failures_lose_no_acked_record() {
-    let (mut acknowledged, mut elections) = (0, 0);
+    let mut acknowledged = 0;
+    let mut elections = 0;
     for seed in 0..60 {
         let cluster = run(Cluster::new(seed));
         acknowledged += cluster.acknowledged.len();
@@ -791,7 +796,8 @@ fn replication_27_and_28_random_failures_lose_no_acked_record() {
 
 #[test]
 fn replication_27_and_28_real_controller_loses_no_acked_record() {
-    let (mut acknowledged, mut elections) = (0, 0);
+    let mut acknowledged = 0;
+    let mut elections = 0;
     for seed in 1_000..1_060 {
         let cluster = run(Cluster::controlled(seed, false));
         acknowledged += cluster.acknowledged.len();

@@ -51,10 +51,8 @@ fn replace((resource_type, resource): (i8, &str), name: &str, value: &str) -> Al
 
 #[tokio::test]
 async fn admin_45_secret_settings_have_no_value() {
-    let (name, login) = (
-        "listener.name.sasl_plaintext.plain.sasl.jaas.config",
-        "PlainLoginModule required user_ada=hunter2;",
-    );
+    let name = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
+    let login = "PlainLoginModule required user_ada=hunter2;";
     let listeners = ("listeners", "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0");
     let (_broker, mut client) =
         start(&[listeners, ("sasl.enabled.mechanisms", "PLAIN"), (name, login)]).await;

@@ -36,8 +36,8 @@ impl WebConsole {
         for address in cluster.bootstrap().split(',') {
             brokers.push(Client::connect(address.parse().unwrap()).await);
         }
-        let (leader, coordinator) =
-            (cluster.leader("t", 0).unwrap(), brokers[0].coordinator("g").await);
+        let leader = cluster.leader("t", 0).unwrap();
+        let coordinator = brokers[0].coordinator("g").await;
         let mut console = Self { _cluster: cluster, brokers, leader, coordinator };
         while console
             .broker(leader)

@@ -61,7 +61,8 @@ async fn fetch_waits_for_min_bytes() {
     let mut member = queue.member("a").await;
     member.next.max_records = 1;
     member.fetch().await;
-    (member.next.min_bytes, member.next.max_wait_ms) = (1 << 20, 200);
+    member.next.min_bytes = 1 << 20;
+    member.next.max_wait_ms = 200;
     let sent_at = Instant::now();
     assert_eq!(member.fetch().await, [(1..2, 1)]);
     assert!(sent_at.elapsed() >= SILENCE);

@@ -140,11 +140,14 @@ async fn share_23_fetch_of_zero_bytes_acquires_nothing() {
 
 #[tokio::test]
 async fn share_23_concurrent_fetches_get_different_records() {
-    let (queue, mut members, mut offsets) = (Queue::start(1, &[]).await, Vec::new(), Vec::new());
+    let queue = Queue::start(1, &[]).await;
+    let mut members = Vec::new();
+    let mut offsets = Vec::new();
     for id in ["a", "b", "c", "d"] {
         let mut member = queue.member(id).await;
         // The first batch is returned although it is larger.
-        (member.next.max_records, member.next.max_bytes) = (1, 1);
+        member.next.max_records = 1;
+        member.next.max_bytes = 1;
         member.send_fetch().await;
         members.push(member);
     }
@@ -164,13 +167,15 @@ async fn share_24_last_delivery_is_alone_among_all_partitions() {
         .await;
     queue.call("t", 9, produce_request("t", 1, sealed(&["x"; 4], Seal::default()), -1)).await;
     queue.alter_partition(1, 0).await;
-    let (mut member, mut last_deliveries) = (queue.member("a").await, 0);
+    let mut member = queue.member("a").await;
+    let mut last_deliveries = 0;
     member.next.topics[0]
         .partitions
         .push(share_fetch_request::FetchPartition { partition_index: 1, ..Default::default() });
     for count in 1..=3 {
         // A new session releases the records of the previous one.
-        let (opening, mut missing) = (member.next.clone(), 8);
+        let opening = member.next.clone();
+        let mut missing = 8;
         while missing > 0 {
             member.send_fetch().await;
             let partitions = member.receive().await.responses.remove(0).partitions;
@@ -251,7 +256,8 @@ async fn share_28_failed_records_go_to_the_dead_letter_topic() {
         (1, REJECT, Some("b"), "1 Offset rejected by client."),
         (2, RELEASE, Some("c"), "2 Offset delivery count exceeded the threshold."),
     ] {
-        let (topic, copies) = (format!("dlq.{offset}"), value.is_some().to_string());
+        let topic = format!("dlq.{offset}");
+        let copies = value.is_some().to_string();
         queue
             .configure(&[
                 ("errors.deadletterqueue.topic.name", &topic),
@@ -290,8 +296,8 @@ async fn share_28_dead_letter_outlasts_an_unavailable_topic() {
     // Only a write to another broker is a request.
     let mut topics = (0..).map(|number| format!("dlq.{number}"));
     let topic = loop {
-        let (topic, settings) =
-            (topics.next().unwrap(), [("errors.deadletterqueue.group.enable", "true")]);
+        let topic = topics.next().unwrap();
+        let settings = [("errors.deadletterqueue.group.enable", "true")];
         queue.cluster.create_topic_with(&topic, 1, 1, &settings).await.unwrap();
         if queue.leader(&topic).await != queue.leader("t").await {
             break topic;
@@ -433,8 +439,8 @@ async fn share_33_session_checks_its_epochs() {
     let mut member = queue.member("a").await;
     member.next.topics[0].partitions[0].acknowledgement_batches.push(Default::default());
     member.next.max_wait_ms = 0;
-    let (missing, invalid) =
-        (ErrorCode::SHARE_SESSION_NOT_FOUND, ErrorCode::INVALID_SHARE_SESSION_EPOCH);
+    let missing = ErrorCode::SHARE_SESSION_NOT_FOUND;
+    let invalid = ErrorCode::INVALID_SHARE_SESSION_EPOCH;
     assert_eq!(member.acknowledge(0, &[ACCEPT]).await, invalid);
     for (epoch, code) in [
         (0, ErrorCode::INVALID_REQUEST),
@@ -477,7 +483,8 @@ async fn share_34_closed_connection_releases_its_locks() {
 #[tokio::test]
 async fn share_35_session_limit_is_reported_after_max_wait() {
     let queue = Queue::start(1, &[("group.share.max.share.sessions", "1")]).await;
-    let (mut first, mut second) = (queue.member("a").await, queue.member("b").await);
+    let mut first = queue.member("a").await;
+    let mut second = queue.member("b").await;
     first.fetch().await;
     second.next.max_wait_ms = 100;
     let sent_at = Instant::now();
@@ -498,7 +505,8 @@ async fn share_35_one_connection_cannot_exhaust_the_broker() {
     let mut member = queue.member("b").await;
     member.next.max_wait_ms = 0;
     for id in 0..=16 {
-        (member.next.member_id, member.next.share_session_epoch) = (Some(id.to_string()), 0);
+        member.next.member_id = Some(id.to_string());
+        member.next.share_session_epoch = 0;
         assert_eq!(
             member.fetch_error().await,
             if id < 16 { OK } else { ErrorCode::SHARE_SESSION_LIMIT_REACHED }

@@ -162,9 +162,10 @@ async fn admin_29_broker_refuses_what_cannot_change() -> TestResult {
 
 #[tokio::test]
 async fn admin_29_listener_takes_and_keeps_a_new_certificate() -> TestResult {
-    let (old, new) = (CertificateAuthority::new()?, CertificateAuthority::new()?);
-    let (first, second) =
-        (old.issue("CN=broker", &["127.0.0.1"])?, new.issue("CN=broker", &["127.0.0.1"])?);
+    let old = CertificateAuthority::new()?;
+    let new = CertificateAuthority::new()?;
+    let first = old.issue("CN=broker", &["127.0.0.1"])?;
+    let second = new.issue("CN=broker", &["127.0.0.1"])?;
     let builder = EmbeddedCluster::builder().brokers(1).configure(move |config| {
         for (name, value) in [
             ("listeners", "SSL://127.0.0.1:0"),

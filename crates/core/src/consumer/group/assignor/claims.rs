@@ -24,8 +24,8 @@ impl Claims {
     /// Compares the claims of all members in this order. The newer generation wins.
     pub(super) fn new(members: &[GroupMember], order: &[usize], topics: &AssignableTopics) -> Self {
         let mut owned = vec![BTreeSet::new(); members.len()];
-        let (mut disputed, mut owners) =
-            (BTreeSet::new(), BTreeMap::<&TopicPartition, usize>::new());
+        let mut disputed = BTreeSet::new();
+        let mut owners = BTreeMap::<&TopicPartition, usize>::new();
         let generation_of = |index: usize| members[index].generation.unwrap_or(NO_GENERATION);
         for &index in order {
             for partition in members[index].owned.iter().filter(|claim| topics.contains(claim)) {

@@ -39,7 +39,8 @@ impl StickyAssignment {
 
     /// The partitions that move from one member to another.
     fn moved_from(&self, members: &[GroupMember]) -> BTreeSet<TopicPartition> {
-        let (mut given_up, mut added) = (BTreeSet::new(), BTreeSet::new());
+        let mut given_up = BTreeSet::new();
+        let mut added = BTreeSet::new();
         for (member, assigned) in members.iter().zip(&self.assigned) {
             let owned: BTreeSet<&TopicPartition> = member.owned.iter().collect();
             let assigned: BTreeSet<&TopicPartition> = assigned.iter().collect();
@@ -88,11 +89,12 @@ fn becomes_stable(
     let are_eager = Vec::from_iter(
         members.iter().map(|member| member.generation.is_some() && member.owned.is_empty()),
     );
-    let (mut members, mut assigned) = (members.to_vec(), assigned.to_vec());
+    let mut members = members.to_vec();
+    let mut assigned = assigned.to_vec();
     for _ in 1..REBALANCES_MAX {
         for ((member, owned), is_eager) in members.iter_mut().zip(assigned).zip(&are_eager) {
-            (member.owned, member.generation) =
-                (if *is_eager { Vec::new() } else { owned }, Some(0));
+            member.owned = if *is_eager { Vec::new() } else { owned };
+            member.generation = Some(0);
         }
         let mut next = assign(&members, topics);
         if !next.withhold_transferred(&members) {
@@ -147,7 +149,8 @@ impl<'a> EqualShares<'a> {
         claims: Claims,
         racks: &'a RackMatch<'a>,
     ) -> Self {
-        let (total, count) = (topics.total_count(), members.len());
+        let total = topics.total_count();
+        let count = members.len();
         Self {
             members,
             topics,

@@ -207,7 +207,8 @@ impl<'a> Balancer<'a> {
         earlier: &BTreeMap<&TopicPartition, usize>,
         movements: &mut PartitionMovements,
     ) {
-        let (mut has_moved, mut detours_left) = (true, self.owners.len());
+        let mut has_moved = true;
+        let mut detours_left = self.owners.len();
         while std::mem::take(&mut has_moved) {
             for partition in partitions {
                 if !self.is_movable(&partition.topic) {

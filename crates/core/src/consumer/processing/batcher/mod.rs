@@ -363,7 +363,8 @@ impl<P: PolledRecords> Batcher<P> {
     where
         P::Record: Clone,
     {
-        (self.is_calling, self.totals.in_work) = (false, 0);
+        self.is_calling = false;
+        self.totals.in_work = 0;
         let Some(batch) = self.closed.front_mut() else {
             return bug!("a call has ended without a batch");
         };
@@ -508,7 +509,8 @@ impl<P: PolledRecords> Batcher<P> {
             else {
                 continue;
             };
-            let (deadline, unfinished) = (reader.drain_deadline(), reader.work.unfinished);
+            let deadline = reader.drain_deadline();
+            let unfinished = reader.work.unfinished;
             if unfinished > 0 {
                 if deadline.is_some_and(|deadline| now < deadline) {
                     continue;

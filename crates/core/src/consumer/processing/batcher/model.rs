@@ -172,7 +172,8 @@ impl Play {
         }
         let partition = self.partitions.get_mut(&reader).unwrap();
         if from < partition.polled_until {
-            (partition.current_from, partition.stored) = (self.next_id, None);
+            partition.current_from = self.next_id;
+            partition.stored = None;
         }
         let mut records = Vec::new();
         for (offset, size) in (from..).zip(sizes) {
@@ -262,10 +263,8 @@ impl Play {
             (1..=self.limits.max_records).contains(&records.len()) && bytes < self.limits.max_bytes
         );
         for reader in BTreeSet::from_iter(records.iter().map(|record| record.reader)) {
-            let (own, partition) = (
-                records.iter().filter(|record| record.reader == reader),
-                &self.partitions[&reader],
-            );
+            let own = records.iter().filter(|record| record.reader == reader);
+            let partition = &self.partitions[&reader];
             assert!(
                 !self.is_gone(reader) && !partition.has_last_commit,
                 "called for a partition that is gone"

@@ -143,7 +143,8 @@ impl FullSpeed {
     pub fn run_with(&self, load: Load) -> (Measured, Vec<SeenRequest>) {
         let (mut harness, shared, seen) = self.start(load);
         let topic = Arc::clone(shared.metadata().view().cluster.topic("t").expect("known"));
-        let (sent, free_at) = (0, harness.now);
+        let sent = 0;
+        let free_at = harness.now;
         let mut caller = Caller {
             shared: Arc::clone(&shared),
             topic,
@@ -155,7 +156,8 @@ impl FullSpeed {
             waits: None,
             memory: None,
         };
-        let (begun, checked_before) = (harness.now, work::checked_items());
+        let begun = harness.now;
+        let checked_before = work::checked_items();
         let mut turns = 0;
         let mut driver_free_at = harness.now;
         while caller.sent < self.records || shared.accumulator().incomplete_batches() > 0 {
@@ -171,7 +173,8 @@ impl FullSpeed {
             if caller.sent < self.records && caller.waits.is_none() && caller.free_at < woken {
                 continue;
             }
-            let (requests, checked_items) = (seen.borrow().len(), work::checked_items());
+            let requests = seen.borrow().len();
+            let checked_items = work::checked_items();
             harness.turn_at(woken);
             harness.peer.requests.clear();
             turns += 1;
@@ -184,9 +187,10 @@ impl FullSpeed {
             caller.poll_memory(driver_free_at);
         }
         let seen = seen.take();
-        let (requests, batches) =
-            (seen.len() as u64, seen.iter().map(|request| u64::from(request.batches)).sum());
-        let (checked_items, took) = (work::checked_items() - checked_before, harness.now - begun);
+        let requests = seen.len() as u64;
+        let batches = seen.iter().map(|request| u64::from(request.batches)).sum();
+        let checked_items = work::checked_items() - checked_before;
+        let took = harness.now - begun;
         (Measured { records: self.records, batches, requests, turns, checked_items, took }, seen)
     }
 
@@ -212,7 +216,9 @@ impl FullSpeed {
             harness.peer.latency = round_trip;
         }
         let seen = Rc::new(RefCell::new(Vec::new()));
-        let (noted, batch_time, begun) = (Rc::clone(&seen), self.batch_time, harness.now);
+        let noted = Rc::clone(&seen);
+        let batch_time = self.batch_time;
+        let begun = harness.now;
         let mut free_at = START;
         harness.peer.script(ApiKey::Produce, move |request, _| {
             let (response, batches, records) = acknowledge(&request.decode());

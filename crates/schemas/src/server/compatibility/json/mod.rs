@@ -264,8 +264,8 @@ impl JsonCheck {
         self.property_levels += 1;
         let nodes = case.written.all.iter().copied().chain([node]);
         let has_other = nodes.flat_map(|node| node.names("required")).any(|name| {
-            let (written, parts) =
-                (self.written_property(case, name), self.property(node, name).unwrap_or_default());
+            let written = self.written_property(case, name);
+            let parts = self.property(node, name).unwrap_or_default();
             self.for_each_case(&written, &mut |check, case| {
                 parts.iter().any(|part| check.never_fits(case, *part))
             })

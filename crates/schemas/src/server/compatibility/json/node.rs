@@ -165,7 +165,8 @@ impl<'a> Node<'a> {
     /// Whether both nodes have the same text, and so have the targets of their references. Adds its
     /// work to `steps`.
     pub(super) fn is_same(self, other: Self, steps: &mut usize) -> bool {
-        let (mut open, mut seen) = (vec![(self, other)], HashSet::new());
+        let mut open = vec![(self, other)];
+        let mut seen = HashSet::new();
         while let Some((a, b)) = open.pop() {
             *steps += 1;
             match (a.value, b.value) {

@@ -101,7 +101,8 @@ fn send_number(
     command: &SendCommand,
     number: usize,
 ) -> KafkaResult<()> {
-    let (key, value) = (command.key(number), command.value(number, &arguments.filler));
+    let key = command.key(number);
+    let value = command.value(number, &arguments.filler);
     let mut record = BaseRecord::with_opaque_to(arguments.topic, number).payload(value.as_slice());
     record.key = key.as_deref();
     record.timestamp = (command.timestamp != 0).then_some(command.timestamp);

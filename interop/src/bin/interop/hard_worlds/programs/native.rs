@@ -49,7 +49,8 @@ async fn produce(arguments: &Arguments<'_>) -> Result<()> {
     for line in std::io::stdin().lines() {
         let send = SendCommand::parse(&line?)?;
         for number in send.numbers.clone() {
-            let (key, value) = (send.key(number), send.value(number, &arguments.filler));
+            let key = send.key(number);
+            let value = send.value(number, &arguments.filler);
             match producer.send(record(arguments.topic, &send, key.as_deref(), &value)).await {
                 Ok(delivery) => deliveries.send((number, delivery))?,
                 Err(error) => report("refused", &(number..number + 1), error),
@@ -135,7 +136,8 @@ async fn send_all(
 ) -> milena::Result<Vec<Delivery>> {
     let mut deliveries = Vec::new();
     for number in send.numbers.clone() {
-        let (key, value) = (send.key(number), send.value(number, &arguments.filler));
+        let key = send.key(number);
+        let value = send.value(number, &arguments.filler);
         let record = record(arguments.topic, send, key.as_deref(), &value);
         deliveries.push(transaction.send_with_delivery(record).await?);
     }

@@ -61,7 +61,8 @@ fn assign_range(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
             let member = &members[*index];
             (member.instance_id.is_none(), member.instance_id, member.member_id)
         });
-        let (each, remainder) = (count / subscribers.len(), count % subscribers.len());
+        let each = count / subscribers.len();
+        let remainder = count % subscribers.len();
         let mut partitions = of_topic(topic_id, 0..);
         for (position, index) in subscribers.into_iter().enumerate() {
             targets[index]
