@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Tries unusual certificates and TLS key updates with Java's client and Milena's, each against Kafka and the embedded broker (Unix).
+"""Tries unusual certificates and TLS key updates with Java's client and Milena's, each against
+Kafka and the embedded broker (Unix).
 
-Prints a table, and fails if a result is not the expected one. Needs Java with javac, Maven and OpenSSL 3, and 2 GB in the temporary folder.
+Prints a table, and fails if a result is not the expected one. Needs Java with javac, Maven and
+OpenSSL 3, and 2 GB in the temporary folder.
 """
 
 import argparse
@@ -27,8 +29,9 @@ CONNECTION_LOG = "milena_core::network::connection_metrics"
 TOO_MANY_KEY_UPDATES = "TooManyKeyUpdateRequests"
 PAIRS = [(client, broker) for broker in ("Kafka", "embedded") for client in ("Java", "Milena")]
 
-# A case: the broker's certificate, ssl.client.auth, the client's certificate, the version of TLS, and the result for each of PAIRS.
-# unusual/generate.sh describes the certificates. + means that a record was written.
+# A case: the broker's certificate, ssl.client.auth, the client's certificate, the version of TLS,
+# and the result for each of PAIRS. unusual/generate.sh describes the certificates. + means that a
+# record was written.
 CASES = [
     ("of-p521-ca", "none", None, "1.3", "++++"),
     ("of-pss-ca", "none", None, "1.3", "++++"),
@@ -59,7 +62,9 @@ LISTENERS = sorted({case[:2] for case in CASES} | {("p256", "none")})
 
 
 def run(*command):
-    return subprocess.run(command, check=True, capture_output=True, text=True, timeout=TIMEOUT_SECONDS).stdout
+    return subprocess.run(
+        command, check=True, capture_output=True, text=True, timeout=TIMEOUT_SECONDS
+    ).stdout
 
 
 def write_properties(name, settings):
@@ -70,10 +75,32 @@ def write_properties(name, settings):
 def create_stores():
     """Kafka reads an RSA-PSS key only from PKCS#12."""
     run(FIXTURES / "unusual/generate.sh", ".")
-    run("openssl", "req", "-x509", "-key", "p256.key", "-subj", "/CN=stranger", "-out", "stranger.pem")
+    run(
+        "openssl",
+        "req",
+        "-x509",
+        "-key",
+        "p256.key",
+        "-subj",
+        "/CN=stranger",
+        "-out",
+        "stranger.pem",
+    )
     for name in {name for case in CASES for name in (case[0], case[2]) if name}:
         key = f"{name}.key" if Path(f"{name}.key").exists() else "p256.key"
-        run("openssl", "pkcs12", "-export", "-inkey", key, "-in", f"{name}.pem", "-passout", f"pass:{PASSWORD}", "-out", f"{name}.p12")
+        run(
+            "openssl",
+            "pkcs12",
+            "-export",
+            "-inkey",
+            key,
+            "-in",
+            f"{name}.pem",
+            "-passout",
+            f"pass:{PASSWORD}",
+            "-out",
+            f"{name}.p12",
+        )
 
 
 def key_store(name, prefix=""):
@@ -83,7 +110,10 @@ def key_store(name, prefix=""):
 
 def free_ports(count):
     with contextlib.ExitStack() as sockets:
-        return [sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+        return [
+            sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+            for _ in range(count)
+        ]
 
 
 class Broker:
@@ -95,9 +125,14 @@ class Broker:
         self.ports = dict(zip(LISTENERS, ports))
         self.listeners = {"PLAINTEXT": self.plain} | {f"L{port}": port for port in ports}
         self.settings = {
-            "listeners": ",".join(f"{name}://127.0.0.1:{port}" for name, port in self.listeners.items()),
-            "advertised.listeners": ",".join(f"{name}://localhost:{port}" for name, port in self.listeners.items()),
-            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT," + ",".join(f"L{port}:SSL" for port in ports),
+            "listeners": ",".join(
+                f"{name}://127.0.0.1:{port}" for name, port in self.listeners.items()
+            ),
+            "advertised.listeners": ",".join(
+                f"{name}://localhost:{port}" for name, port in self.listeners.items()
+            ),
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,"
+            + ",".join(f"L{port}:SSL" for port in ports),
             "ssl.truststore.type": "PEM",
             "ssl.truststore.location": "cas.pem",
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -105,7 +140,9 @@ class Broker:
             "num.partitions": 1,
         }
         for (certificate, client_auth), port in self.ports.items():
-            self.settings |= key_store(certificate, f"listener.name.l{port}.") | {f"listener.name.l{port}.ssl.client.auth": client_auth}
+            self.settings |= key_store(certificate, f"listener.name.l{port}.") | {
+                f"listener.name.l{port}.ssl.client.auth": client_auth
+            }
 
     def client_properties(self, listener, certificate=None, version="1.3", more=None):
         settings = {
@@ -116,7 +153,10 @@ class Broker:
             "ssl.truststore.type": "PEM",
             "ssl.truststore.location": "cas.pem",
         }
-        return write_properties("client.properties", settings | (key_store(certificate) if certificate else {}) | (more or {}))
+        return write_properties(
+            "client.properties",
+            settings | (key_store(certificate) if certificate else {}) | (more or {}),
+        )
 
 
 class Bench:
@@ -125,8 +165,17 @@ class Bench:
     def __init__(self, milena, classpath, key_limit, processes):
         self.milena, self.processes = milena, processes
         self.closed_by_client = 0
-        Path("java.security").write_text(f"jdk.tls.keyLimits=AES/GCM/NoPadding KeyUpdate {key_limit}\n")
-        java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-Djava.security.properties=java.security", "-cp", classpath]
+        Path("java.security").write_text(
+            f"jdk.tls.keyLimits=AES/GCM/NoPadding KeyUpdate {key_limit}\n"
+        )
+        java = [
+            "java",
+            "-Xmx512m",
+            "-XX:+UseSerialGC",
+            "-Djava.security.properties=java.security",
+            "-cp",
+            classpath,
+        ]
         java.append("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
         kafka, embedded = Broker("kafka"), Broker("embedded")
         self.brokers = {"Kafka": kafka, "embedded": embedded}
@@ -142,12 +191,27 @@ class Bench:
         }
         shutil.rmtree("data", ignore_errors=True)
         file = write_properties("kafka.properties", kafka.settings)
-        run(*java, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", file)
+        run(
+            *java,
+            "-XX:TieredStopAtLevel=1",
+            "kafka.tools.StorageTool",
+            "format",
+            "-t",
+            "MkU3OEVBNTcwNTJENDM2Qg",
+            "-c",
+            file,
+        )
         self.start_broker(kafka, [*java, "kafka.Kafka", file])
         file = write_properties("embedded.properties", embedded.settings)
         self.start_broker(embedded, [milena, "broker", "--data", "data/embedded", file])
         source = REPOSITORY / "interop/clients/java/Numbers.java"
-        self.java = self.start([*java, source], Path("java.log"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.java = self.start(
+            [*java, source],
+            Path("java.log"),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
 
     def start(self, command, log, **streams):
         with log.open("w") as file:
@@ -166,14 +230,24 @@ class Bench:
     def run_milena(self, *arguments):
         """Returns "ok" and the output, or "failed" and the error."""
         environment = os.environ | {"RUST_LOG": f"warn,{CONNECTION_LOG}=debug"}
-        result = subprocess.run([self.milena, *arguments], capture_output=True, text=True, timeout=TIMEOUT_SECONDS, env=environment)
+        result = subprocess.run(
+            [self.milena, *arguments],
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+            env=environment,
+        )
         self.closed_by_client += result.stderr.count(TOO_MANY_KEY_UPDATES)
         error = " ".join(line.strip() for line in result.stderr.splitlines() if "DEBUG" not in line)
         return ("failed", error) if result.returncode else ("ok", result.stdout)
 
     def count_closed_connections(self):
-        """Returns how many connections Milena's client and broker have closed because of key updates."""
-        return self.closed_by_client + self.brokers["embedded"].log.read_text().count(TOO_MANY_KEY_UPDATES)
+        """Returns how many connections Milena's client and broker have closed because of key
+        updates.
+        """
+        return self.closed_by_client + self.brokers["embedded"].log.read_text().count(
+            TOO_MANY_KEY_UPDATES
+        )
 
     def run_java(self, *words):
         print(*words, file=self.java.stdin, flush=True)
@@ -199,15 +273,22 @@ def try_certificates(bench):
     failures = 0
     for broker in bench.brokers.values():
         bench.administer(broker, "topics", "create", "t")
-    print(f"{'broker':30} {'client auth':12} {'client':20} TLS  " + ", ".join(" to ".join(pair) for pair in PAIRS))
+    print(
+        f"{'broker':30} {'client auth':12} {'client':20} TLS  "
+        + ", ".join(" to ".join(pair) for pair in PAIRS)
+    )
     for certificate, client_auth, own, version, expected in CASES:
         results = []
         for client, broker in PAIRS:
-            properties = bench.brokers[broker].client_properties((certificate, client_auth), own, version)
+            properties = bench.brokers[broker].client_properties(
+                (certificate, client_auth), own, version
+            )
             results.append(bench.write(client, properties, "t", "one.txt"))
         found = "".join("+" if status == "ok" else "-" for status, _ in results)
         failures += found != expected
-        print(f"{certificate:30} {client_auth:12} {own or '':20} {version}  {found}{'' if found == expected else ' UNEXPECTED'}")
+        print(
+            f"{certificate:30} {client_auth:12} {own or '':20} {version}  {found}{'' if found == expected else ' UNEXPECTED'}"
+        )
         for pair, (status, error) in zip(PAIRS, results):
             if status != "ok" and (found != expected or pair == ("Milena", "Kafka")):
                 print(f"    {' to '.join(pair)}: {error}")
@@ -218,41 +299,71 @@ def try_principal(bench):
     """Pastes the principal from the embedded broker's log into an ACL of both brokers."""
 
     def write(client, broker):
-        return bench.write(client, bench.brokers[broker].client_properties(("p256", "required"), "version-1"), "closed", "one.txt")[0]
+        return bench.write(
+            client,
+            bench.brokers[broker].client_properties(("p256", "required"), "version-1"),
+            "closed",
+            "one.txt",
+        )[0]
 
     def allow(principal):
         for broker in bench.brokers.values():
-            bench.administer(broker, "acls", "add", "--allow-principal", principal, "--operation", "all", "-t", "closed")
+            bench.administer(
+                broker,
+                "acls",
+                "add",
+                "--allow-principal",
+                principal,
+                "--operation",
+                "all",
+                "-t",
+                "closed",
+            )
 
     for broker in bench.brokers.values():
         bench.administer(broker, "topics", "create", "closed")
     allow("User:CN=build #1")
     before = [write(*pair) for pair in PAIRS]
-    principal = re.search("principal=(User:CN=build.*) host=", bench.brokers["embedded"].log.read_text())[1]
+    principal = re.search(
+        "principal=(User:CN=build.*) host=", bench.brokers["embedded"].log.read_text()
+    )[1]
     allow(principal)
     after = [write(*pair) for pair in PAIRS]
-    print(f"with an ACL for `User:CN=build #1`: {before}\nwith an ACL for `{principal}` from the log: {after}")
+    print(
+        f"with an ACL for `User:CN=build #1`: {before}\nwith an ACL for `{principal}` from the log: {after}"
+    )
     return before != ["failed"] * 4 or after != ["ok"] * 4
 
 
 def try_key_updates(bench, key_limit, count):
-    """rustls closes the connection when Java sends many key updates in a row. Each record must still arrive once, and in order."""
+    """rustls closes the connection when Java sends many key updates in a row. Each record must
+    still arrive once, and in order.
+    """
     failures = 0
     for client, name in PAIRS:
         broker, topic = bench.brokers[name], f"large-{client}"
         bench.administer(broker, "topics", "create", topic)
         # Large requests and responses, so that many records of TLS follow each other.
         sizes = {"batch.size": 1_000_000, "linger.ms": 20, "max.partition.fetch.bytes": 20_000_000}
-        properties = broker.client_properties(("p256", "none"), more=sizes | {"enable.idempotence": "true"})
+        properties = broker.client_properties(
+            ("p256", "none"), more=sizes | {"enable.idempotence": "true"}
+        )
         at_start = bench.count_closed_connections()
         written = bench.write(client, properties, topic, "large.txt")
         after_writing = bench.count_closed_connections()
         read = bench.read(client, properties, topic)
-        producer_reconnects, consumer_reconnects = after_writing - at_start, bench.count_closed_connections() - after_writing
+        producer_reconnects, consumer_reconnects = (
+            after_writing - at_start,
+            bench.count_closed_connections() - after_writing,
+        )
         numbers = [int(word) for word in read[1].split()] if read[0] == "ok" else []
         errors = [text[-300:] for status, text in (written, read) if status != "ok"]
-        # Java sends the updates while it reads, so these two cases must have lost a connection. Otherwise the run shows nothing.
-        reconnects = {("Milena", "Kafka"): producer_reconnects, ("Java", "embedded"): consumer_reconnects}
+        # Java sends the updates while it reads, so these two cases must have lost a connection.
+        # Otherwise the run shows nothing.
+        reconnects = {
+            ("Milena", "Kafka"): producer_reconnects,
+            ("Java", "embedded"): consumer_reconnects,
+        }
         if reconnects.get((client, name)) == 0:
             errors.append("no connection was closed")
         is_expected = numbers == list(range(count)) and not errors
@@ -266,19 +377,43 @@ def try_key_updates(bench, key_limit, count):
 
 
 def download_jars():
-    folder = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target")).resolve() / "kafka-jars" / VERSION
+    folder = (
+        Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target")).resolve()
+        / "kafka-jars"
+        / VERSION
+    )
     if not folder.exists():
         pom = REPOSITORY / "interop/pom.xml"
-        run("mvn", "-q", "-B", "-f", pom, f"-Dkafka.version={VERSION}", "dependency:copy-dependencies", f"-DoutputDirectory={folder}")
+        run(
+            "mvn",
+            "-q",
+            "-B",
+            "-f",
+            pom,
+            f"-Dkafka.version={VERSION}",
+            "dependency:copy-dependencies",
+            f"-DoutputDirectory={folder}",
+        )
     return f"{folder}/*"
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("milena", type=lambda path: Path(path).resolve(), help="the command")
-    parser.add_argument("--classpath", help=f"Kafka's jars [default: those of {VERSION}, from Maven]")
-    parser.add_argument("--records", type=int, default=30_000, help="the number of records of 10 kB for the key updates")
-    parser.add_argument("--key-limit", default="2^24", help="the bytes after which Java changes a key; its own default is 2^37")
+    parser.add_argument(
+        "--classpath", help=f"Kafka's jars [default: those of {VERSION}, from Maven]"
+    )
+    parser.add_argument(
+        "--records",
+        type=int,
+        default=30_000,
+        help="the number of records of 10 kB for the key updates",
+    )
+    parser.add_argument(
+        "--key-limit",
+        default="2^24",
+        help="the bytes after which Java changes a key; its own default is 2^37",
+    )
     arguments = parser.parse_args()
     classpath = arguments.classpath or download_jars()
     sys.stdout.reconfigure(line_buffering=True)
@@ -287,10 +422,16 @@ def main():
         create_stores()
         Path("one.txt").write_text("0\n")
         with open("large.txt", "w") as file:
-            file.writelines(f"{number} {'x' * RECORD_BYTES}\n" for number in range(arguments.records))
+            file.writelines(
+                f"{number} {'x' * RECORD_BYTES}\n" for number in range(arguments.records)
+            )
         with contextlib.ExitStack() as processes:
             bench = Bench(arguments.milena, classpath, arguments.key_limit, processes)
-            failures = try_certificates(bench) + try_principal(bench) + try_key_updates(bench, arguments.key_limit, arguments.records)
+            failures = (
+                try_certificates(bench)
+                + try_principal(bench)
+                + try_key_updates(bench, arguments.key_limit, arguments.records)
+            )
     sys.exit(f"{failures} unexpected results" if failures else 0)
 
 

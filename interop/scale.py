@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Fills a cluster on disk with many partitions and groups, kills it, and checks that it has kept every record and every committed offset.
+"""Fills a cluster on disk with many partitions and groups, kills it, and checks that it has kept
+every record and every committed offset.
 
     pip install -r interop/clients/librdkafka/requirements.txt
     interop/scale.py target/release/milena [--partitions 10000] [--groups 1000]
 
-librdkafka writes one record to each partition, and joins each group to read and commit a record. Milena's own consumer reads the records back.
+librdkafka writes one record to each partition, and joins each group to read and commit a record.
+Milena's own consumer reads the records back.
 """
 
 import argparse
@@ -36,46 +38,74 @@ def timed(what):
 def cluster(milena, data, port):
     """Yields the settings for librdkafka, and ends the cluster with SIGKILL."""
     command = [milena, "broker", "--stdio", "--brokers", "3", "--data", data, "--port", str(port)]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=os.environ | {"RUST_LOG": "error"}) as process:
+    with subprocess.Popen(
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env=os.environ | {"RUST_LOG": "error"},
+    ) as process:
         try:
             with timed("starting the cluster"):
                 settings = json.loads(process.stdout.readline())["client"]["librdkafka"]
             yield settings | {"log_level": 0, "socket.timeout.ms": 300_000}
             if process.poll() is not None:
-                sys.exit(f"the cluster has ended by itself with {process.returncode}, so it was not killed")
+                sys.exit(
+                    f"the cluster has ended by itself with {process.returncode}, so it was not killed"
+                )
         finally:
             process.kill()
 
 
 def fill(settings, topic, partitions):
-    admin, producer, results = AdminClient(settings), Producer(settings | {"enable.idempotence": True}), []
+    admin, producer, results = (
+        AdminClient(settings),
+        Producer(settings | {"enable.idempotence": True}),
+        [],
+    )
     with timed(f"creating {topic}"):
-        admin.create_topics([NewTopic(topic, partitions, 3)], operation_timeout=TIMEOUT, request_timeout=TIMEOUT)[topic].result()
+        admin.create_topics(
+            [NewTopic(topic, partitions, 3)], operation_timeout=TIMEOUT, request_timeout=TIMEOUT
+        )[topic].result()
     with timed(f"writing to {topic}"):
         for partition in range(partitions):
-            producer.produce(topic, str(partition), partition=partition, on_delivery=lambda error, _: results.append(error))
+            producer.produce(
+                topic,
+                str(partition),
+                partition=partition,
+                on_delivery=lambda error, _: results.append(error),
+            )
         producer.flush(TIMEOUT)
     if (acknowledged := sum(error is None for error in results)) != partitions:
-        sys.exit(f"only {acknowledged} of {partitions} records were acknowledged: {set(map(str, results))}")
+        sys.exit(
+            f"only {acknowledged} of {partitions} records were acknowledged: {set(map(str, results))}"
+        )
 
 
 def read_and_commit(settings, group):
-    consumer = Consumer(settings | {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False})
+    consumer = Consumer(
+        settings | {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    )
     with contextlib.closing(consumer):
         consumer.subscribe(["narrow"])
         message = consumer.poll(TIMEOUT)
         if message is None or message.error():
-            sys.exit(f"{group} has read no record: {'timed out' if message is None else message.error()}")
+            sys.exit(
+                f"{group} has read no record: {'timed out' if message is None else message.error()}"
+            )
         consumer.commit(message=message, asynchronous=False)
 
 
 def committed_offsets(admin, group):
-    response = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=TIMEOUT)[group].result()
+    response = admin.list_consumer_group_offsets(
+        [ConsumerGroupTopicPartitions(group)], request_timeout=TIMEOUT
+    )[group].result()
     return [partition.offset for partition in response.topic_partitions]
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("milena")
     parser.add_argument("--partitions", type=int, default=10_000)
     parser.add_argument("--groups", type=int, default=1_000)
@@ -88,11 +118,23 @@ def main():
             with timed("joining the groups, 50 at a time"), ThreadPoolExecutor(50) as pool:
                 list(pool.map(lambda group: read_and_commit(settings, group), groups))
         with cluster(args.milena, data, port) as settings, timed("reading everything"):
-            command = [args.milena, "consume", "wide", "--bootstrap", settings["bootstrap.servers"], "--from-beginning", "-e"]
-            records = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT).stdout.split()
+            command = [
+                args.milena,
+                "consume",
+                "wide",
+                "--bootstrap",
+                settings["bootstrap.servers"],
+                "--from-beginning",
+                "-e",
+            ]
+            records = subprocess.run(
+                command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT
+            ).stdout.split()
             admin = AdminClient(settings)
             kept = sum(committed_offsets(admin, group) == [1] for group in groups)
-    print(f"after kill -9: {len(records)} records in {args.partitions} partitions, and the offsets of {kept} of {args.groups} groups")
+    print(
+        f"after kill -9: {len(records)} records in {args.partitions} partitions, and the offsets of {kept} of {args.groups} groups"
+    )
     sys.exit(sorted(map(int, records)) != list(range(args.partitions)) or kept != args.groups)
 
 

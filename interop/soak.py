@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Runs a cluster on disk and long-lived clients under random faults, and watches their resources (Linux).
+"""Runs a cluster on disk and long-lived clients under random faults, and watches their resources
+(Linux).
 
-Fails if a process ends early, or if a record is lost, duplicated, out of order or from an aborted transaction. It also fails if
-the replicas of a partition differ, or if a broker without a fault stops serving while another broker has one.
-A run without its faults proves nothing, so it also fails if a fault cannot be injected, or if no transaction was aborted.
-The records are checked by `interop check-records`, so run `cargo build -p milena-interop` first.
-DIRECTORY keeps the data, the log of each process, the output of each consumer, faults.log and samples.csv.
-Memory is the resident memory without the pages of files, such as the program's code.
+Fails if a process ends early, or if a record is lost, duplicated, out of order or from an aborted
+transaction. It also fails if the replicas of a partition differ, or if a broker without a fault
+stops serving while another broker has one. A run without its faults proves nothing, so it also
+fails if a fault cannot be injected, or if no transaction was aborted. The records are checked by
+`interop check-records`, so run `cargo build -p milena-interop` first. DIRECTORY keeps the data, the
+log of each process, the output of each consumer, faults.log and samples.csv. Memory is the resident
+memory without the pages of files, such as the program's code.
 """
 
 import argparse
@@ -25,12 +27,14 @@ import time
 from pathlib import Path
 
 INTEROP = Path(__file__).resolve().parents[1] / "target" / "debug" / "interop"
-# Record N has the value N and the key N % KEYS. Aborted records have the value -1, which the checker reports as a phantom.
+# Record N has the value N and the key N % KEYS. Aborted records have the value -1, which the
+# checker reports as a phantom.
 KEYS = 100
 TICK_SECONDS = 0.25
 BROKERS = [1, 2, 3]
 PARTITIONS = 4
-# Shorter than an operation of the hanging disk below, so that a probe notices a broker that waits for the disk of another one.
+# Shorter than an operation of the hanging disk below, so that a probe notices a broker that waits
+# for the disk of another one.
 PROBE_SECONDS = 3
 RECOVERY_SECONDS = 60
 TOPICS = {
@@ -39,10 +43,22 @@ TOPICS = {
     "compacted": "-c cleanup.policy=compact",
 }
 FAULTS = [
-    "kill {0}", "stop {0}", "pause {0}", "black-hole {0}", "partition {0} {1}", "partition-clients {0}", "delay {0} 300",
-    "throttle {0} 20000", "disk-full {0}", "slow-disk {0} 100", "clock-skew {0} 20000", "clock-skew {0} -- -20000",
-    "intercept Produce lose-response --times 3", "intercept EndTxn disconnect --times 3",
-    "partition {0} {1} --one-way", "slow-disk {0} 5000",
+    "kill {0}",
+    "stop {0}",
+    "pause {0}",
+    "black-hole {0}",
+    "partition {0} {1}",
+    "partition-clients {0}",
+    "delay {0} 300",
+    "throttle {0} 20000",
+    "disk-full {0}",
+    "slow-disk {0} 100",
+    "clock-skew {0} 20000",
+    "clock-skew {0} -- -20000",
+    "intercept Produce lose-response --times 3",
+    "intercept EndTxn disconnect --times 3",
+    "partition {0} {1} --one-way",
+    "slow-disk {0} 5000",
 ]
 
 
@@ -69,7 +85,13 @@ class Soak:
 
     def spawn(self, name, arguments, output=subprocess.PIPE):
         with open(f"{name}.log", "a") as log:
-            return subprocess.Popen(self.command + arguments.split(), stdin=subprocess.PIPE, stdout=output, stderr=log, text=True)
+            return subprocess.Popen(
+                self.command + arguments.split(),
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=log,
+                text=True,
+            )
 
     def start(self, name, arguments, output=subprocess.PIPE):
         self.processes[name] = self.spawn(name, arguments, output)
@@ -77,22 +99,34 @@ class Soak:
 
     def start_cluster(self):
         settings = "-X min.insync.replicas=2 -X log.retention.check.interval.ms=10000"
-        bootstrap = self.start("cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}").stdout.readline()
+        bootstrap = self.start(
+            "cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}"
+        ).stdout.readline()
         self.addresses = dict(zip(BROKERS, bootstrap.strip().split(",")))
         for topic, cleanup in TOPICS.items():
             self.run(f"topics create -t {topic} -p {PARTITIONS} -r 3 -c segment.ms=60000 {cleanup}")
         self.run("topics create -t probe -p 3 -r 1 -c min.insync.replicas=1")
         partitions = json.loads(self.run("topics describe probe --json"))["partitions"]
-        self.probe_partitions = {partition["replicas"][0]: partition["partition"] for partition in partitions}
+        self.probe_partitions = {
+            partition["replicas"][0]: partition["partition"] for partition in partitions
+        }
 
     def start_clients(self):
         for topic in TOPICS:
-            transactions = "--transactional-id soak --transaction-size 200" if topic == "transactional" else ""
-            self.start(f"produce-{topic}", f"produce -t {topic} -K : -H padding={'x' * 100} {transactions}")
+            transactions = (
+                "--transactional-id soak --transaction-size 200" if topic == "transactional" else ""
+            )
+            self.start(
+                f"produce-{topic}", f"produce -t {topic} -K : -H padding={'x' * 100} {transactions}"
+            )
         for topic, protocol in [("idempotent", "classic"), ("transactional", "consumer")]:
             consume = f"consume -t {topic} -X isolation.level=read_committed"
             self.start_reader(f"consume-{topic}", consume, members=1)
-            self.start_reader(f"group-{protocol}", f"{consume} -g {protocol} -X group.protocol={protocol}", members=2)
+            self.start_reader(
+                f"group-{protocol}",
+                f"{consume} -g {protocol} -X group.protocol={protocol}",
+                members=2,
+            )
 
     def start_reader(self, name, arguments, members):
         # A member that loses its partitions reads its uncommitted records again.
@@ -105,7 +139,10 @@ class Soak:
     def produce(self):
         producers = [self.processes[f"produce-{topic}"] for topic in TOPICS]
         while self.is_running():
-            lines = "".join(f"{number % KEYS}:{number}\n" for number in range(self.sent, self.sent + self.records_per_tick))
+            lines = "".join(
+                f"{number % KEYS}:{number}\n"
+                for number in range(self.sent, self.sent + self.records_per_tick)
+            )
             for producer in producers:
                 if producer.poll() is None:
                     print(lines, end="", file=producer.stdin, flush=True)
@@ -117,7 +154,9 @@ class Soak:
                 self.problems.append(f"produce-{topic} failed")
 
     def inject_faults(self):
-        """Runs in a thread of its own, whose exception would end the faults without failing the run."""
+        """Runs in a thread of its own, whose exception would end the faults without failing the
+        run.
+        """
         try:
             self.play_random_faults()
         except Exception as error:
@@ -127,13 +166,24 @@ class Soak:
     def play_random_faults(self):
         with open("faults.log", "w", buffering=1) as log:
             while self.is_running():
-                aborter = self.spawn("aborter", "produce -t transactional --transactional-id aborter")
+                aborter = self.spawn(
+                    "aborter", "produce -t transactional --transactional-id aborter"
+                )
                 print(-1, file=aborter.stdin, flush=True)
                 template, targets = self.random.choice(FAULTS), self.random.sample(BROKERS, 2)
                 fault, seconds = template.format(*targets), self.random.randint(2, 15)
-                faulty = [broker for place, broker in zip(["{0}", "{1}"], targets) if place in template]
+                faulty = [
+                    broker for place, broker in zip(["{0}", "{1}"], targets) if place in template
+                ]
                 print(time.strftime("%H:%M:%S", time.gmtime()), fault, f"for {seconds} s", file=log)
-                if subprocess.call(self.command + f"cluster --for {seconds}s {fault}".split(), stdout=log, stderr=log) == 0:
+                if (
+                    subprocess.call(
+                        self.command + f"cluster --for {seconds}s {fault}".split(),
+                        stdout=log,
+                        stderr=log,
+                    )
+                    == 0
+                ):
                     self.faults += 1
                 else:
                     self.problems.append(f"the fault `{fault}` was not injected: see faults.log")
@@ -148,15 +198,26 @@ class Soak:
                 aborter.wait()
 
     def probe(self, broker, seconds, situation):
-        """Writes a record to the partition that only this broker has. It needs no producer id, so it depends on no other broker."""
+        """Writes a record to the partition that only this broker has. It needs no producer id, so
+        it depends on no other broker.
+        """
         produce = f"-b {self.addresses[broker]} produce -t probe -p {self.probe_partitions[broker]} -X enable.idempotence=false"
         self.probes += 1
         try:
             with open("probe.log", "a") as log:
                 command = [self.command[0], *produce.split()]
-                subprocess.run(command, input=b"probe\n", stdout=subprocess.DEVNULL, stderr=log, timeout=seconds, check=True)
+                subprocess.run(
+                    command,
+                    input=b"probe\n",
+                    stdout=subprocess.DEVNULL,
+                    stderr=log,
+                    timeout=seconds,
+                    check=True,
+                )
         except subprocess.SubprocessError:
-            self.problems.append(f"broker {broker} did not acknowledge a record within {seconds} s {situation}")
+            self.problems.append(
+                f"broker {broker} did not acknowledge a record within {seconds} s {situation}"
+            )
 
     def sample(self):
         with open("samples.csv", "w", buffering=1) as csv:
@@ -175,7 +236,12 @@ class Soak:
             self.check_records(name, arguments, deadline)
         Path("compacted.records").write_text(self.run("consume -t compacted -e"))
         self.check_records("compacted", ["--compacted", "compacted.records"], deadline=0)
-        if "-1" not in self.run("consume -t transactional -e -X isolation.level=read_uncommitted").split():
+        if (
+            "-1"
+            not in self.run(
+                "consume -t transactional -e -X isolation.level=read_uncommitted"
+            ).split()
+        ):
             self.problems.append("the topic `transactional` has no aborted record: see aborter.log")
         for name, process in self.processes.items():
             if not name.startswith("produce") and process.poll() is not None:
@@ -184,7 +250,9 @@ class Soak:
     def check_records(self, name, arguments, deadline):
         """Repeats a failed check until the deadline, because a consumer may still be catching up."""
         command = [INTEROP, "check-records", f"--sent={self.sent}", f"--keys={KEYS}", *arguments]
-        while (result := subprocess.run(command, capture_output=True, text=True)).returncode != 0 and time.monotonic() < deadline:
+        while (
+            result := subprocess.run(command, capture_output=True, text=True)
+        ).returncode != 0 and time.monotonic() < deadline:
             time.sleep(1)
         if result.returncode == 0:
             print(f"{name}: {result.stdout.strip()}")
@@ -192,20 +260,36 @@ class Soak:
             self.problems.append(f"{name} got wrong records: {result.stderr.strip()}")
 
     def compare_replicas(self):
-        """Followers must store the leader's batches unchanged. Each replica is compacted on its own, so that topic is left out."""
+        """Followers must store the leader's batches unchanged. Each replica is compacted on its
+        own, so that topic is left out.
+        """
         deadline = time.monotonic() + RECOVERY_SECONDS
-        names = [f"{topic}-{partition}" for topic in ["idempotent", "transactional"] for partition in range(PARTITIONS)]
-        # A follower may still be catching up, or fetching the marker of a transaction that has timed out.
-        while (names := [name for name in names if not has_equal_replicas(name)]) and time.monotonic() < deadline:
+        names = [
+            f"{topic}-{partition}"
+            for topic in ["idempotent", "transactional"]
+            for partition in range(PARTITIONS)
+        ]
+        # A follower may still be catching up, or fetching the marker of a transaction that has
+        # timed out.
+        while (
+            names := [name for name in names if not has_equal_replicas(name)]
+        ) and time.monotonic() < deadline:
             time.sleep(1)
         self.problems += [f"the replicas of {name} differ" for name in names]
 
     def print_resources(self):
         print("the median of each quarter of the run:")
         for name, samples in self.samples.items():
-            quarters = [samples[len(samples) * n // 4:len(samples) * (n + 1) // 4] for n in range(4)]
-            memory, files, threads = ([statistics.median_low(s[column] for s in q) for q in quarters if q] for column in range(3))
-            print(f"{name:24} memory {memory} KiB, files {files}, threads {threads}; {samples[-1][3]} s of CPU in all")
+            quarters = [
+                samples[len(samples) * n // 4 : len(samples) * (n + 1) // 4] for n in range(4)
+            ]
+            memory, files, threads = (
+                [statistics.median_low(s[column] for s in q) for q in quarters if q]
+                for column in range(3)
+            )
+            print(
+                f"{name:24} memory {memory} KiB, files {files}, threads {threads}; {samples[-1][3]} s of CPU in all"
+            )
 
     def stop(self):
         for process in reversed(self.processes.values()):
@@ -214,15 +298,22 @@ class Soak:
 
 
 def has_equal_replicas(partition):
-    """Compares the replicas byte for byte. Retention removes their segments at different times, so it begins where all have batches."""
+    """Compares the replicas byte for byte. Retention removes their segments at different times, so
+    it begins where all have batches.
+    """
     try:
-        replicas = [read_batches(Path(f"data/broker-{broker}/logs/{partition}")) for broker in BROKERS]
+        replicas = [
+            read_batches(Path(f"data/broker-{broker}/logs/{partition}")) for broker in BROKERS
+        ]
     except FileNotFoundError:  # Retention has just removed a segment.
         return False
     if not all(replicas):
         return False
     start = max(min(batches) for batches in replicas)
-    first, *others = ({offset: batch for offset, batch in batches.items() if offset >= start} for batches in replicas)
+    first, *others = (
+        {offset: batch for offset, batch in batches.items() if offset >= start}
+        for batches in replicas
+    )
     return all(other == first for other in others)
 
 
@@ -233,7 +324,7 @@ def read_batches(replica):
         content, position = segment.read_bytes(), 0
         while position + 12 <= len(content):
             offset, length = struct.unpack_from(">qI", content, position)
-            batches[offset] = content[position:position + 12 + length]
+            batches[offset] = content[position : position + 12 + length]
             position += 12 + length
     return batches
 
@@ -241,7 +332,12 @@ def read_batches(replica):
 def resources(pid):
     status = dict(re.findall(r"(\w+):\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))
     ticks = sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15]))
-    return int(status["RssAnon"]), len(os.listdir(f"/proc/{pid}/fd")), int(status["Threads"]), ticks // os.sysconf("SC_CLK_TCK")
+    return (
+        int(status["RssAnon"]),
+        len(os.listdir(f"/proc/{pid}/fd")),
+        int(status["Threads"]),
+        ticks // os.sysconf("SC_CLK_TCK"),
+    )
 
 
 def in_background(function, *arguments):

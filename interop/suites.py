@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Downloads the test suite of another Kafka client to target/suites, and runs it on the embedded cluster.
+"""Downloads the test suite of another Kafka client to target/suites, and runs it on the embedded
+cluster.
 
     interop/suites.py target/release/milena kafka-python
     interop/suites.py target/release/milena franz-go           # needs Go
     interop/suites.py target/release/milena librdkafka         # needs npm, make, compilers for C and C++, zstd's headers, Java and Maven
     interop/suites.py target/release/milena librdkafka 0113    # only the tests whose names contain this text
 
-docs/dev/test-suites.md explains the settings, and has the steps for the suites that are run by hand.
+docs/dev/test-suites.md explains the settings, and has the steps for the suites that are run by
+hand.
 """
 
 import argparse
@@ -33,11 +35,34 @@ SETTINGS = {
 
 # The numbers of librdkafka's test files.
 NOT_QUICK = {1, 11, 12, 13, 15, 18, 19, 26, 30, 45, 81, 82, 89, 102, 113, 122, 127, 132, 137}
-KIP_848 = {18, 19, 26, 29, 30, 33, 45, 50, 56, 69, 89, 91, 93, 99, 102, 103, 113, 118, 122, 130, 140}
+KIP_848 = {
+    18,
+    19,
+    26,
+    29,
+    30,
+    33,
+    45,
+    50,
+    56,
+    69,
+    89,
+    91,
+    93,
+    99,
+    102,
+    103,
+    113,
+    118,
+    122,
+    130,
+    140,
+}
 SHARE_GROUPS = {*range(170, 174), *range(175, 182), 184, 185}
 LEFT_OUT = {38, 174, 190}
-# These tests have races of their own. In 0091, a consumer can get the partition of another that has just closed. 0113 can wait for a further
-# callback although both members have their partitions. So each may run a second time, which the result counts.
+# These tests have races of their own. In 0091, a consumer can get the partition of another that has
+# just closed. 0113 can wait for a further callback although both members have their partitions. So
+# each may run a second time, which the result counts.
 FLAKY = {"0091-consumer", "0113-classic", "0113-consumer"}
 
 # The source package of kafka-python lacks this module.
@@ -62,16 +87,28 @@ def cluster(milena, brokers=3, settings=None):
     """Yields the bootstrap servers of a new cluster, which ends when its standard input is closed."""
     command = [milena, "broker", "--stdio", "--memory", "--brokers", str(brokers)]
     command += [f"-X{name}={value}" for name, value in (SETTINGS | (settings or {})).items()]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=os.environ | {"RUST_LOG": "error"}) as process:
+    with subprocess.Popen(
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env=os.environ | {"RUST_LOG": "error"},
+    ) as process:
         yield json.loads(process.stdout.readline())["bootstrap"]
 
 
 def install(name, script):
-    """Runs a shell script in the folder with this name, unless it has succeeded there before. Returns the folder."""
+    """Runs a shell script in the folder with this name, unless it has succeeded there before.
+    Returns the folder.
+    """
     folder = WORK / name
     if not (folder / "complete").exists():
         folder.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["bash", "-ec", script], cwd=folder, check=True, env=os.environ | {"REPOSITORY": str(REPOSITORY)})
+        subprocess.run(
+            ["bash", "-ec", script],
+            cwd=folder,
+            check=True,
+            env=os.environ | {"REPOSITORY": str(REPOSITORY)},
+        )
         (folder / "complete").touch()
     return folder
 
@@ -93,8 +130,20 @@ def kafka_python(milena, selection):
     )
     (folder / "test/service.py").write_text(SERVICES)
     with cluster(milena, 1, {"node.id": 0, "default.replication.factor": 1}) as bootstrap:
-        variables = {"KAFKA_ROOT": ".", "KAFKA_VERSION": "4.3.0", "KAFKA_URI": f"kafka://{bootstrap}"}
-        command = ["venv/bin/python", "-m", "pytest", "-q", "test/integration", "-k", selection or "not TestSSL"]
+        variables = {
+            "KAFKA_ROOT": ".",
+            "KAFKA_VERSION": "4.3.0",
+            "KAFKA_URI": f"kafka://{bootstrap}",
+        }
+        command = [
+            "venv/bin/python",
+            "-m",
+            "pytest",
+            "-q",
+            "test/integration",
+            "-k",
+            selection or "not TestSSL",
+        ]
         return subprocess.run(command, cwd=folder, env=os.environ | variables).returncode == 0
 
 
@@ -108,11 +157,28 @@ def franz_go(milena, selection):
     )
     with cluster(milena) as bootstrap:
         variables = {"KGO_SEEDS": bootstrap, "KGO_TEST_RECORDS": "5000"}
-        command = [folder / "kgo.test", "-test.v", "-test.parallel=6", "-test.timeout=30m", f"-test.run={selection}"]
-        result = subprocess.run(command, cwd=folder / "pkg/kgo", env=os.environ | variables, stdout=subprocess.PIPE, errors="replace")
+        command = [
+            folder / "kgo.test",
+            "-test.v",
+            "-test.parallel=6",
+            "-test.timeout=30m",
+            f"-test.run={selection}",
+        ]
+        result = subprocess.run(
+            command,
+            cwd=folder / "pkg/kgo",
+            env=os.environ | variables,
+            stdout=subprocess.PIPE,
+            errors="replace",
+        )
     print(result.stdout)
-    passed, skipped, failed = (re.findall(rf"^--- {word}: (\S+)", result.stdout, re.MULTILINE) for word in ("PASS", "SKIP", "FAIL"))
-    return report(len(passed), len(skipped), failed or (["(the test program)"] if result.returncode else []))
+    passed, skipped, failed = (
+        re.findall(rf"^--- {word}: (\S+)", result.stdout, re.MULTILINE)
+        for word in ("PASS", "SKIP", "FAIL")
+    )
+    return report(
+        len(passed), len(skipped), failed or (["(the test program)"] if result.returncode else [])
+    )
 
 
 def librdkafka(milena, selection):
@@ -125,34 +191,70 @@ def librdkafka(milena, selection):
         mvn -q -B -f "$REPOSITORY/interop/pom.xml" -Dkafka.version=4.4.0 dependency:copy-dependencies -DoutputDirectory="$PWD/jars"
         mkdir -p bin logs""",
     )
-    for script, tool in [("bin/kafka-topics.sh", "TopicCommand"), ("bin/kafka-acls.sh", "AclCommand")]:
-        (folder / script).write_text(f'#!/bin/sh\nexec java -cp "$KAFKA_PATH/jars/*" org.apache.kafka.tools.{tool} "$@"\n')
+    for script, tool in [
+        ("bin/kafka-topics.sh", "TopicCommand"),
+        ("bin/kafka-acls.sh", "AclCommand"),
+    ]:
+        (folder / script).write_text(
+            f'#!/bin/sh\nexec java -cp "$KAFKA_PATH/jars/*" org.apache.kafka.tools.{tool} "$@"\n'
+        )
         (folder / script).chmod(0o755)
     declared = re.findall(r"\b_TEST\((0\d{3})_(\w+,[^)]*)", (folder / "tests/test.c").read_text())
-    numbers = {int(number) for number, rest in declared if "TEST_F_LOCAL" not in rest and "mock" not in rest} - LEFT_OUT
-    tests = [f"{number:04}-classic" for number in sorted(numbers)] + [f"{number:04}-consumer" for number in sorted(KIP_848)]
+    numbers = {
+        int(number)
+        for number, rest in declared
+        if "TEST_F_LOCAL" not in rest and "mock" not in rest
+    } - LEFT_OUT
+    tests = [f"{number:04}-classic" for number in sorted(numbers)] + [
+        f"{number:04}-consumer" for number in sorted(KIP_848)
+    ]
     tests = [test for test in tests if selection in test]
     with ThreadPoolExecutor(12) as pool:
         results = list(pool.map(lambda test: run_librdkafka_test(milena, folder, test), tests))
-    repeated = [index for index, test in enumerate(tests) if test in FLAKY and results[index] == "FAILED"]
+    repeated = [
+        index for index, test in enumerate(tests) if test in FLAKY and results[index] == "FAILED"
+    ]
     for index in repeated:
         results[index] = run_librdkafka_test(milena, folder, tests[index])
-    print(f"{len(repeated)} flaky tests repeated, {results.count('FAILED AS ON KAFKA')} failed as on Kafka", end=", ")
-    return report(results.count("PASSED"), results.count("SKIPPED"), [test for test, result in zip(tests, results) if result == "FAILED"])
+    print(
+        f"{len(repeated)} flaky tests repeated, {results.count('FAILED AS ON KAFKA')} failed as on Kafka",
+        end=", ",
+    )
+    return report(
+        results.count("PASSED"),
+        results.count("SKIPPED"),
+        [test for test, result in zip(tests, results) if result == "FAILED"],
+    )
 
 
 def run_librdkafka_test(milena, folder, test):
-    """Runs one file with one group protocol on a cluster of its own. Returns PASSED, SKIPPED, FAILED or FAILED AS ON KAFKA."""
+    """Runs one file with one group protocol on a cluster of its own. Returns PASSED, SKIPPED,
+    FAILED or FAILED AS ON KAFKA.
+    """
     number, protocol = test.split("-")
     is_quick = protocol == "classic" and int(number) not in NOT_QUICK | SHARE_GROUPS
     configuration, log = folder / f"logs/{test}.conf", folder / f"logs/{test}.log"
-    settings = {"group.initial.rebalance.delay.ms": 3000, "group.share.min.record.lock.duration.ms": 1000}
+    settings = {
+        "group.initial.rebalance.delay.ms": 3000,
+        "group.share.min.record.lock.duration.ms": 1000,
+    }
     with cluster(milena, settings=settings) as bootstrap, log.open("w") as output:
         configuration.write_text(f"bootstrap.servers={bootstrap}\ntest.timeout.multiplier=3\n")
-        variables = {"RDKAFKA_TEST_CONF": str(configuration), "BROKERS": bootstrap, "KAFKA_PATH": str(folder), "KAFKA_VERSION": "4.4.0"}
-        variables |= {"TESTS": number, "TEST_CONSUMER_GROUP_PROTOCOL": protocol, "LD_LIBRARY_PATH": "../src:../src-cpp"}
+        variables = {
+            "RDKAFKA_TEST_CONF": str(configuration),
+            "BROKERS": bootstrap,
+            "KAFKA_PATH": str(folder),
+            "KAFKA_VERSION": "4.4.0",
+        }
+        variables |= {
+            "TESTS": number,
+            "TEST_CONSUMER_GROUP_PROTOCOL": protocol,
+            "LD_LIBRARY_PATH": "../src:../src-cpp",
+        }
         command = ["./test-runner", "-L", "-p1", *(["-Q"] if is_quick else [])]
-        code = subprocess.run(command, cwd=folder / "tests", env=os.environ | variables, stdout=output, stderr=output).returncode
+        code = subprocess.run(
+            command, cwd=folder / "tests", env=os.environ | variables, stdout=output, stderr=output
+        ).returncode
     text = log.read_text(errors="replace")
     # A file can have several tests, of which those without a broker are skipped.
     rows = re.findall(rf"\|[^|\n]* {number}_\w+ *\| +(PASSED|SKIPPED) ", text)
@@ -164,14 +266,21 @@ def run_librdkafka_test(milena, folder, test):
 
 
 def fails_as_on_kafka(log):
-    """Whether the only failure is a race in librdkafka's test 0045, in which it sends a join that Kafka refuses too (docs/dev/test-suites.md)."""
+    """Whether the only failure is a race in librdkafka's test 0045, in which it sends a join that
+    Kafka refuses too (docs/dev/test-suites.md).
+    """
     failed = set(re.findall(r'### Test "(?:\w+ \()?([\w<>]+)', log)) - {"<MAIN>"}
-    return failed == {"do_test_subscribe_many_updates"} and "ConsumerGroupHeartbeat fatal error: Broker: Invalid request" in log
+    return (
+        failed == {"do_test_subscribe_many_updates"}
+        and "ConsumerGroupHeartbeat fatal error: Broker: Invalid request" in log
+    )
 
 
 def main():
     suites = {"kafka-python": kafka_python, "franz-go": franz_go, "librdkafka": librdkafka}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("milena")
     parser.add_argument("suite", choices=suites)
     parser.add_argument("selection", nargs="?", default="")

@@ -4,13 +4,35 @@ import ssl
 
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    PublicFormat,
+)
 
-BOOLEAN, INTEGER, BITS, OCTETS, OID, UTF8, TIME, SEQUENCE, SET, DNS_NAME, EXPLICIT = 1, 2, 3, 4, 6, 12, 24, 0x30, 0x31, 0x82, 0xA0
+BOOLEAN, INTEGER, BITS, OCTETS, OID, UTF8, TIME, SEQUENCE, SET, DNS_NAME, EXPLICIT = (
+    1,
+    2,
+    3,
+    4,
+    6,
+    12,
+    24,
+    0x30,
+    0x31,
+    0x82,
+    0xA0,
+)
 COMMON_NAME = "550403"
 EXTENSIONS = {
-    "basicConstraints": "551d13", "keyUsage": "551d0f", "extendedKeyUsage": "551d25", "subjectAltName": "551d11",
-    "nameConstraints": "551d1e", "unknown": "2a0304", "nsCertType": "6086480186f8420101",
+    "basicConstraints": "551d13",
+    "keyUsage": "551d0f",
+    "extendedKeyUsage": "551d25",
+    "subjectAltName": "551d11",
+    "nameConstraints": "551d1e",
+    "unknown": "2a0304",
+    "nsCertType": "6086480186f8420101",
 }
 CRITICAL = ["basicConstraints", "keyUsage", "nameConstraints", "unknown"]
 KEYS = [ec.derive_private_key(secret, ec.SECP256R1()) for secret in range(1001, 1006)]
@@ -28,8 +50,16 @@ def oid(digits):
 
 
 def name(parts):
-    """Each part is a list of attributes, and each attribute has its identifier, its tag and its bytes."""
-    return der(SEQUENCE, *(der(SET, *(der(SEQUENCE, oid(kind), der(tag, value)) for kind, tag, value in part)) for part in parts))
+    """Each part is a list of attributes, and each attribute has its identifier, its tag and its
+    bytes.
+    """
+    return der(
+        SEQUENCE,
+        *(
+            der(SET, *(der(SEQUENCE, oid(kind), der(tag, value)) for kind, tag, value in part))
+            for part in parts
+        ),
+    )
 
 
 def common_name(text):
@@ -51,8 +81,14 @@ def permitted(general_name):
 
 TRUE = der(BOOLEAN, b"\xff")
 ECDSA_WITH_SHA256 = der(SEQUENCE, oid("2a8648ce3d040302"))
-SERVER_AUTH, CLIENT_AUTH, MAIL, ANY_PURPOSE = "2b06010505070301", "2b06010505070302", "2b06010505070304", "551d2500"
-# The ways in which a certificate can differ from a plain one. Each can occur at each place of a chain.
+SERVER_AUTH, CLIENT_AUTH, MAIL, ANY_PURPOSE = (
+    "2b06010505070301",
+    "2b06010505070302",
+    "2b06010505070304",
+    "551d2500",
+)
+# The ways in which a certificate can differ from a plain one. Each can occur at each place of a
+# chain.
 TRAITS = {
     "version 1": {"version": 1},
     "expired": {"years": (2001, 2002)},
@@ -79,18 +115,31 @@ TRAITS = {
     "permits this host": {"nameConstraints": permitted(der(DNS_NAME, b"localhost"))},
     "permits another host": {"nameConstraints": permitted(der(DNS_NAME, b"example.org"))},
     "permits its subjects": {"nameConstraints": permitted(der(EXPLICIT + 4, name([])))},
-    "permits another subject": {"nameConstraints": permitted(der(EXPLICIT + 4, common_name("stranger")))},
+    "permits another subject": {
+        "nameConstraints": permitted(der(EXPLICIT + 4, common_name("stranger")))
+    },
 }
 
 
 def chain(traits, subject=None):
-    """Returns a certificate in PEM for each list of traits, from the peer's own to the self-signed root."""
-    names = [subject or common_name("localhost")] + [common_name(f"CA {place}") for place in range(1, len(traits))]
+    """Returns a certificate in PEM for each list of traits, from the peer's own to the self-signed
+    root.
+    """
+    names = [subject or common_name("localhost")] + [
+        common_name(f"CA {place}") for place in range(1, len(traits))
+    ]
     certificates = []
     for place, own_traits in enumerate(traits):
         above = min(place + 1, len(traits) - 1)
-        fields = {"version": 3, "years": (2001, 2201), "issuer": names[above], "signer": KEYS[above]}
-        fields |= {"subjectAltName": der(SEQUENCE, der(DNS_NAME, b"localhost"))} | TRAITS["CA:TRUE" if place else "CA:FALSE"]
+        fields = {
+            "version": 3,
+            "years": (2001, 2201),
+            "issuer": names[above],
+            "signer": KEYS[above],
+        }
+        fields |= {"subjectAltName": der(SEQUENCE, der(DNS_NAME, b"localhost"))} | TRAITS[
+            "CA:TRUE" if place else "CA:FALSE"
+        ]
         for trait in own_traits:
             fields |= TRAITS[trait]
         certificates.append(certificate(names[place], KEYS[place], fields))
@@ -100,11 +149,32 @@ def chain(traits, subject=None):
 def certificate(subject, key, fields):
     validity = der(SEQUENCE, *(der(TIME, b"%d0101000000Z" % year) for year in fields["years"]))
     public_key = key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    parts = [der(INTEGER, b"\1"), ECDSA_WITH_SHA256, fields["issuer"], validity, subject, public_key]
+    parts = [
+        der(INTEGER, b"\1"),
+        ECDSA_WITH_SHA256,
+        fields["issuer"],
+        validity,
+        subject,
+        public_key,
+    ]
     if fields["version"] == 3:
         present = [kind for kind in EXTENSIONS if fields.get(kind)]
-        extensions = [der(SEQUENCE, oid(EXTENSIONS[kind]), TRUE if kind in CRITICAL else b"", der(OCTETS, fields[kind])) for kind in present]
-        parts = [der(EXPLICIT, der(INTEGER, b"\2")), *parts, der(EXPLICIT + 3, der(SEQUENCE, *extensions))]
+        extensions = [
+            der(
+                SEQUENCE,
+                oid(EXTENSIONS[kind]),
+                TRUE if kind in CRITICAL else b"",
+                der(OCTETS, fields[kind]),
+            )
+            for kind in present
+        ]
+        parts = [
+            der(EXPLICIT, der(INTEGER, b"\2")),
+            *parts,
+            der(EXPLICIT + 3, der(SEQUENCE, *extensions)),
+        ]
     signed = der(SEQUENCE, *parts)
     signature = fields["signer"].sign(signed, ec.ECDSA(hashes.SHA256()))
-    return ssl.DER_cert_to_PEM_cert(der(SEQUENCE, signed, ECDSA_WITH_SHA256, der(BITS, b"\0", signature)))
+    return ssl.DER_cert_to_PEM_cert(
+        der(SEQUENCE, signed, ECDSA_WITH_SHA256, der(BITS, b"\0", signature))
+    )

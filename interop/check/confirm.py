@@ -3,9 +3,11 @@
 
 Usage: confirm.py BOOTSTRAP SERVICE:kill|SERVICE:refuse ...
 
-With `kill`, the service is killed just after some of its commits. With `refuse`, the output topic refuses all writes until the service's
-first commit. The script then waits until the group has committed everything, and counts the ids in the output. It creates the topics
-`orders` and `invoices`, and deletes them at its end. `cargo run -p milena-interop -- real-kafka` starts a broker for it.
+With `kill`, the service is killed just after some of its commits. With `refuse`, the output topic
+refuses all writes until the service's first commit. The script then waits until the group has
+committed everything, and counts the ids in the output. It creates the topics `orders` and
+`invoices`, and deletes them at its end. `cargo run -p milena-interop -- real-kafka` starts a broker
+for it.
 """
 
 import contextlib
@@ -30,7 +32,9 @@ def confirm(bootstrap, service, fault):
     admin, producer = AdminClient(settings), Producer(settings)
     consumer = Consumer({**settings, "group.id": "copy", "enable.auto.commit": False})
     limit = {"max.message.bytes": "1"} if fault == "refuse" else {}
-    for created in admin.create_topics([NewTopic("orders", 1), NewTopic("invoices", 1, config=limit)]).values():
+    for created in admin.create_topics(
+        [NewTopic("orders", 1), NewTopic("invoices", 1, config=limit)]
+    ).values():
         created.result()
     lines = list(orders(ORDERS))
     command, variables = install(service.library)
@@ -51,7 +55,10 @@ def confirm(bootstrap, service, fault):
 
     @contextlib.contextmanager
     def running():
-        process = subprocess.Popen([*command, *service.arguments], env={**os.environ, **variables, "KAFKA_BOOTSTRAP_SERVERS": bootstrap})
+        process = subprocess.Popen(
+            [*command, *service.arguments],
+            env={**os.environ, **variables, "KAFKA_BOOTSTRAP_SERVERS": bootstrap},
+        )
         try:
             yield
         finally:
@@ -76,7 +83,10 @@ def confirm(bootstrap, service, fault):
     consumer.assign([TopicPartition("invoices", 0, 0)])
     _, end = consumer.get_watermark_offsets(TopicPartition("invoices", 0))
     ids = {json.loads(record.value())["id"] for record in consumer.consume(end)}
-    print(f"{service.name}: {len(lines) - len(ids)} of {len(lines)} committed orders have no invoice ({fault})", flush=True)
+    print(
+        f"{service.name}: {len(lines) - len(ids)} of {len(lines)} committed orders have no invoice ({fault})",
+        flush=True,
+    )
     for deleted in admin.delete_topics(["orders", "invoices"]).values():
         deleted.result()
     while admin.describe_consumer_groups(["copy"])["copy"].result().members:

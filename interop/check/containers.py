@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Tests `milena check` with a service in a container, and PostgreSQL beside it (Linux). Further arguments go to the checks.
+"""Tests `milena check` with a service in a container, and PostgreSQL beside it (Linux). Further
+arguments go to the checks.
 
-The sound service in compose/milena.toml must pass, its faulty twin must fail, and no container of a check may be left. Needs psql, and
-`docker` with its compose plugin, for which Podman's API will do. The first run makes the image with debootstrap, which needs root.
+The sound service in compose/milena.toml must pass, its faulty twin must fail, and no container of a
+check may be left. Needs psql, and `docker` with its compose plugin, for which Podman's API will do.
+The first run makes the image with debootstrap, which needs root.
 """
 
 import subprocess
@@ -23,13 +25,21 @@ def succeeds(*command):
 def make_image():
     with tempfile.TemporaryDirectory() as directory:
         packages = "python3,python3-confluent-kafka,python3-psycopg2,postgresql"
-        execute("debootstrap", "--variant=minbase", f"--include={packages}", "bookworm", f"{directory}/root")
+        execute(
+            "debootstrap",
+            "--variant=minbase",
+            f"--include={packages}",
+            "bookworm",
+            f"{directory}/root",
+        )
         execute("tar", "-C", f"{directory}/root", "-cf", f"{directory}/root.tar", ".")
         execute("docker", "import", f"{directory}/root.tar", IMAGE)
 
 
 def containers_of_checks():
-    names = subprocess.check_output(["docker", "ps", "--all", "--format", "{{.Names}}"], text=True).split()
+    names = subprocess.check_output(
+        ["docker", "ps", "--all", "--format", "{{.Names}}"], text=True
+    ).split()
     return {name for name in names if name.startswith("milena-check-")}
 
 
@@ -50,7 +60,10 @@ def main():
         execute("docker", "compose", "up", "--detach", "db", cwd=PROJECT)
         wait_for_database()
         before = containers_of_checks()
-        codes = {name: subprocess.run([milena(), "check", name, *sys.argv[1:]], cwd=PROJECT).returncode for name in ["sound", "faulty"]}
+        codes = {
+            name: subprocess.run([milena(), "check", name, *sys.argv[1:]], cwd=PROJECT).returncode
+            for name in ["sound", "faulty"]
+        }
         left = containers_of_checks() - before
     finally:
         execute("docker", "compose", "down", "--timeout", "1", cwd=PROJECT)

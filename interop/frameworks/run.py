@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Runs frameworks on three brokers, kills one broker in the middle, and checks that each number comes out once.
+"""Runs frameworks on three brokers, kills one broker in the middle, and checks that each number
+comes out once.
 
 Usage: run.py MILENA [streams|connect|spring|flink]
 """
@@ -25,18 +26,53 @@ def run(milena, name, stack):
     work.mkdir(parents=True)
     if not jars.exists() or jars.stat().st_mtime < (HERE / "pom.xml").stat().st_mtime:
         shutil.rmtree(jars, ignore_errors=True)
-        subprocess.run(["mvn", "-q", "-B", f"-P{name}", f"-DoutputDirectory={jars}", "dependency:copy-dependencies"], cwd=HERE, check=True)
-    subprocess.run(["javac", "-proc:none", "-cp", f"{jars}/*", "-d", work, HERE / f"{main}.java"], check=True)
+        subprocess.run(
+            [
+                "mvn",
+                "-q",
+                "-B",
+                f"-P{name}",
+                f"-DoutputDirectory={jars}",
+                "dependency:copy-dependencies",
+            ],
+            cwd=HERE,
+            check=True,
+        )
+    subprocess.run(
+        ["javac", "-proc:none", "-cp", f"{jars}/*", "-d", work, HERE / f"{main}.java"], check=True
+    )
 
     def start(command, log, **options):
-        process = stack.enter_context(subprocess.Popen(command, stderr=stack.enter_context(open(work / log, "w")), **options))
+        process = stack.enter_context(
+            subprocess.Popen(command, stderr=stack.enter_context(open(work / log, "w")), **options)
+        )
         stack.callback(process.kill)
         return process
 
-    options = ["--stdio", "--memory", "--brokers=3", "--topic=in:6:3", "--topic=out:6:3", "-Xdefault.replication.factor=3"]
-    cluster = start([milena, "broker", *options], "cluster.log", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    options = [
+        "--stdio",
+        "--memory",
+        "--brokers=3",
+        "--topic=in:6:3",
+        "--topic=out:6:3",
+        "-Xdefault.replication.factor=3",
+    ]
+    cluster = start(
+        [milena, "broker", *options],
+        "cluster.log",
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
     bootstrap = json.loads(cluster.stdout.readline())["bootstrap"]
-    java = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Djava.io.tmpdir={work}", "-cp", f".:{jars}/*"]
+    java = [
+        "java",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        f"-Djava.io.tmpdir={work}",
+        "-cp",
+        f".:{jars}/*",
+    ]
     program = start([*java, main, bootstrap], "program.log", cwd=work)
 
     def call(command, **fields):
@@ -51,24 +87,43 @@ def run(milena, name, stack):
                 with open(work / "in.txt", "a") as file:
                     file.writelines(f"{n}\n" for n in batch)
             else:
-                call("produce", topic="in", records=[{"value": base64.b64encode(b"%d" % n).decode()} for n in batch])
+                call(
+                    "produce",
+                    topic="in",
+                    records=[{"value": base64.b64encode(b"%d" % n).decode()} for n in batch],
+                )
             time.sleep(0.03)
 
     def read_topic():
-        return [base64.b64decode(record["value"]).decode() for record in call("records", topic="out")["records"]]
+        return [
+            base64.b64decode(record["value"]).decode()
+            for record in call("records", topic="out")["records"]
+        ]
 
     def check(read, end):
-        expected = Counter(f"{n % 10}:{n // 10 + 1}" if name == "streams" else str(n) for n in range(end))
+        expected = Counter(
+            f"{n % 10}:{n // 10 + 1}" if name == "streams" else str(n) for n in range(end)
+        )
         deadline = time.monotonic() + 200
-        while expected - (seen := Counter(read())) and program.poll() is None and time.monotonic() < deadline:
+        while (
+            expected - (seen := Counter(read()))
+            and program.poll() is None
+            and time.monotonic() < deadline
+        ):
             time.sleep(0.5)
-        assert seen == expected, f"{name}: {(expected - seen).total()} missing, {(seen - expected).total()} too many; logs in {work}"
+        assert seen == expected, (
+            f"{name}: {(expected - seen).total()} missing, {(seen - expected).total()} too many; logs in {work}"
+        )
 
     feed(0, 1000)
     check(read_topic, 1000)
     feed(1000, 2000)
-    transactions = subprocess.check_output([milena, "-b", bootstrap, "transactions", "list", "--json"]).splitlines()
-    victim = max(map(json.loads, transactions), key=lambda transaction: transaction["state"] == "Ongoing")["coordinator"]
+    transactions = subprocess.check_output(
+        [milena, "-b", bootstrap, "transactions", "list", "--json"]
+    ).splitlines()
+    victim = max(
+        map(json.loads, transactions), key=lambda transaction: transaction["state"] == "Ongoing"
+    )["coordinator"]
     feed(2000, 3000)
     call("kill", broker=victim)
     feed(3000, COUNT - 100)
@@ -79,7 +134,10 @@ def run(milena, name, stack):
     if name == "connect":
         check(lambda: (work / "out.txt").read_text().split(), COUNT)
     aborted = len(call("records", topic="out", uncommitted=True)["records"]) - COUNT
-    print(f"{name}: passed, with {COUNT} committed and {aborted} aborted records; broker {victim} was killed", flush=True)
+    print(
+        f"{name}: passed, with {COUNT} committed and {aborted} aborted records; broker {victim} was killed",
+        flush=True,
+    )
 
 
 if __name__ == "__main__":

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
-"""Tests the container image (Linux). Build it first with `release/run TARGET image`. The arguments name parts; without any, all run.
+"""Tests the container image (Linux). Build it first with `release/run TARGET image`. The arguments
+name parts; without any, all run.
 
-  image                 It starts, stops, keeps its records, and has our three variables. Prints the time until it is ready.
-  scripts               It runs the start scripts of the modules for Rust and .NET, which are replayed here, and reads mounted files.
-  go java node python   The unmodified Kafka module of Testcontainers starts it, and a client produces, and consumes in a group.
+  image                 It starts, stops, keeps its records, and has our three variables. Prints the
+                        time until it is ready.
+  scripts               It runs the start scripts of the modules for Rust and .NET, which are
+                        replayed here, and reads mounted files.
+  go java node python   The unmodified Kafka module of Testcontainers starts it, and a client
+                        produces, and consumes in a group.
 
-Needs `docker`, for which Podman's API will do, keytool, and the toolchain of each language. If the engine has no registry to pull from,
-set TESTCONTAINERS_RYUK_DISABLED=true.
+Needs `docker`, for which Podman's API will do, keytool, and the toolchain of each language. If the
+engine has no registry to pull from, set TESTCONTAINERS_RYUK_DISABLED=true.
 """
 
 import contextlib
@@ -25,8 +29,12 @@ HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[1]
 WORK = REPOSITORY / "target/image-tests"
 KEYS = WORK / "keys"
-IMAGE = "milena:" + re.search(r'^version = "(.*)"', (REPOSITORY / "Cargo.toml").read_text(), re.MULTILINE)[1]
-# Some modules read the tag as the version of Confluent's image, and offer KRaft only for a recent one.
+IMAGE = (
+    "milena:"
+    + re.search(r'^version = "(.*)"', (REPOSITORY / "Cargo.toml").read_text(), re.MULTILINE)[1]
+)
+# Some modules read the tag as the version of Confluent's image, and offer KRaft only for a recent
+# one.
 IMAGE_WITH_VERSION_8 = "milena-test:8.0.0"
 READY = "Kafka Server started"
 
@@ -36,11 +44,20 @@ def execute(*command, **options):
 
 
 def docker(*arguments, text=None):
-    return subprocess.run(["docker", *map(str, arguments)], input=text, stdout=subprocess.PIPE, text=True, check=True, timeout=120).stdout
+    return subprocess.run(
+        ["docker", *map(str, arguments)],
+        input=text,
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
+        timeout=120,
+    ).stdout
 
 
 def logs(name):
-    return subprocess.run(["docker", "logs", name], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+    return subprocess.run(
+        ["docker", "logs", name], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ).stdout
 
 
 def wait_until(what, condition):
@@ -54,7 +71,16 @@ def wait_until(what, condition):
 def container(variables=(), options=(), command=(), ready=READY):
     name = f"milena-image-test-{uuid.uuid4().hex[:8]}"
     try:
-        docker("run", "--detach", "--name", name, *(f"--env={variable}" for variable in variables), *options, IMAGE, *command)
+        docker(
+            "run",
+            "--detach",
+            "--name",
+            name,
+            *(f"--env={variable}" for variable in variables),
+            *options,
+            IMAGE,
+            *command,
+        )
         wait_until(ready, lambda: ready in logs(name))
         yield name
     except BaseException:
@@ -78,13 +104,21 @@ def exit_code(name):
 
 def assert_serves(name, connection):
     shell(name, f"echo created | kafka-console-producer {connection} --topic orders")
-    assert shell(name, f"kafka-console-consumer {connection} --topic orders --partition 0 --offset 0 --max-messages 1") == "created\n"
+    assert (
+        shell(
+            name,
+            f"kafka-console-consumer {connection} --topic orders --partition 0 --offset 0 --max-messages 1",
+        )
+        == "created\n"
+    )
 
 
 def run_health_checks(stop):
     """Podman leaves health checks to systemd, so without systemd it never runs them."""
     while not stop.wait(1):
-        names = subprocess.run(["podman", "ps", "--quiet", "--filter=health=starting"], capture_output=True, text=True).stdout
+        names = subprocess.run(
+            ["podman", "ps", "--quiet", "--filter=health=starting"], capture_output=True, text=True
+        ).stdout
         for name in names.split():
             subprocess.run(["podman", "healthcheck", "run", name], capture_output=True)
 
@@ -93,18 +127,35 @@ def make_keys():
     shutil.rmtree(KEYS, ignore_errors=True)
     KEYS.mkdir(parents=True)
     store = ["-alias", "broker", "-storepass", "changeit", "-keystore", KEYS / "broker.p12"]
-    execute("keytool", "-genkeypair", *store, "-keyalg", "RSA", "-dname", "CN=localhost", "-ext", "SAN=dns:localhost,ip:127.0.0.1")
+    execute(
+        "keytool",
+        "-genkeypair",
+        *store,
+        "-keyalg",
+        "RSA",
+        "-dname",
+        "CN=localhost",
+        "-ext",
+        "SAN=dns:localhost,ip:127.0.0.1",
+    )
     execute("keytool", "-exportcert", *store, "-rfc", "-file", KEYS / "broker.pem")
     (KEYS / "password").write_text("changeit\n")
 
 
 def seconds_until_ready(variables=()):
-    """Returns the median time from the call of `docker start` until its output has the line, so it includes the engine's work."""
+    """Returns the median time from the call of `docker start` until its output has the line, so it
+    includes the engine's work.
+    """
     times = []
     for _ in range(5):
         name = docker("create", *(f"--env={variable}" for variable in variables), IMAGE).strip()
         started_at = time.monotonic()
-        with subprocess.Popen(["docker", "start", "--attach", name], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as start:
+        with subprocess.Popen(
+            ["docker", "start", "--attach", name],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            text=True,
+        ) as start:
             is_ready = any(READY in line for line in start.stdout)
             times.append(time.monotonic() - started_at)
             docker("rm", "--force", "--volumes", name)
@@ -115,58 +166,105 @@ def seconds_until_ready(variables=()):
 def image():
     volume = f"milena-image-test-{uuid.uuid4().hex[:8]}"
     try:
-        # The same volume, at the places at which the images of Confluent and Apache keep their records.
-        for folder, expected in [("/var/lib/kafka/data", "1\n"), ("/var/lib/kafka/data", "1\n2\n"), ("/tmp/kraft-combined-logs", "1\n2\n3\n")]:
+        # The same volume, at the places at which the images of Confluent and Apache keep their
+        # records.
+        for folder, expected in [
+            ("/var/lib/kafka/data", "1\n"),
+            ("/var/lib/kafka/data", "1\n2\n"),
+            ("/tmp/kraft-combined-logs", "1\n2\n3\n"),
+        ]:
             with container(options=[f"--volume={volume}:{folder}"]) as name:
-                wait_until("the health check", lambda: docker("inspect", "--format={{.State.Health.Status}}", name) == "healthy\n")
+                wait_until(
+                    "the health check",
+                    lambda: (
+                        docker("inspect", "--format={{.State.Health.Status}}", name) == "healthy\n"
+                    ),
+                )
                 assert shell(name, "id -u") == "1000\n"
-                assert shell(name, f"echo {len(expected.split())} | milena produce t >/dev/null; milena consume t -e") == expected
+                assert (
+                    shell(
+                        name,
+                        f"echo {len(expected.split())} | milena produce t >/dev/null; milena consume t -e",
+                    )
+                    == expected
+                )
                 docker("stop", "--timeout=30", name)
                 assert exit_code(name) == 0
     finally:
         docker("volume", "rm", "--force", volume)
 
     token = uuid.uuid4().hex
-    variables = ["MILENA_BROKERS=3", "MILENA_SCHEMA_REGISTRY_PORT=8081", "MILENA_UI_PORT=8092", f"MILENA_UI_TOKEN={token}"]
+    variables = [
+        "MILENA_BROKERS=3",
+        "MILENA_SCHEMA_REGISTRY_PORT=8081",
+        "MILENA_UI_PORT=8092",
+        f"MILENA_UI_TOKEN={token}",
+    ]
     with container(variables, ["--publish=127.0.0.1::8081", "--publish=127.0.0.1::8092"]) as name:
         assert urllib.request.urlopen(f"http://{published(name, 8081)}/subjects").read() == b"[]"
         console = f"http://{published(name, 8092)}"
         headers = {"authorization": f"Bearer {token}", "content-type": "application/json"}
-        assert b"<html" in urllib.request.urlopen(urllib.request.Request(console, headers=headers)).read()
+        assert (
+            b"<html"
+            in urllib.request.urlopen(urllib.request.Request(console, headers=headers)).read()
+        )
         shell(name, "milena topics create orders")
-        urllib.request.urlopen(urllib.request.Request(f"{console}/api/faults", b'{"command":"kill","broker":1}', headers))
+        urllib.request.urlopen(
+            urllib.request.Request(
+                f"{console}/api/faults", b'{"command":"kill","broker":1}', headers
+            )
+        )
         assert re.search(r"1 +localhost:9092 +down", shell(name, "milena cluster status"))
         assert_serves(name, "--bootstrap-server localhost:9093")
         docker("stop", "--timeout=30", name)
         assert exit_code(name) == 0
 
-    with container(["KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093"], ready="MILENA_BROKERS=3") as name:
+    with container(
+        ["KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093,2@b:9093"], ready="MILENA_BROKERS=3"
+    ) as name:
         assert exit_code(name) == 2
     alone, with_all = seconds_until_ready(), seconds_until_ready(variables)
-    print(f"ready after {alone:.2f} s, and with three brokers, the registry and the console after {with_all:.2f} s")
+    print(
+        f"ready after {alone:.2f} s, and with three brokers, the registry and the console after {with_all:.2f} s"
+    )
 
 
 def scripts():
-    two_listeners = ["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT", "KAFKA_INTER_BROKER_LISTENER_NAME=BROKER"]
+    two_listeners = [
+        "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        "KAFKA_INTER_BROKER_LISTENER_NAME=BROKER",
+    ]
     variables = [*two_listeners, "KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"]
     addresses = "PLAINTEXT://outside:1,BROKER://localhost:9092"
-    zookeeper = "echo clientPort=2181 >zookeeper.properties; zookeeper-server-start zookeeper.properties &"
+    zookeeper = (
+        "echo clientPort=2181 >zookeeper.properties; zookeeper-server-start zookeeper.properties &"
+    )
 
     def assert_advertises(name):
-        assert "outside:1 (id: 1" in shell(name, "kafka-broker-api-versions --bootstrap-server localhost:9093")
+        assert "outside:1 (id: 1" in shell(
+            name, "kafka-broker-api-versions --bootstrap-server localhost:9093"
+        )
         assert_serves(name, "--bootstrap-server localhost:9092")
 
     # Rust with Confluent's image starts the broker first, and changes its addresses afterwards.
     start = f"{zookeeper} . /etc/confluent/docker/bash-config && /etc/confluent/docker/configure && /etc/confluent/docker/launch"
-    with container(variables, command=["/bin/bash", "-c", start], ready="Creating new log file") as name:
+    with container(
+        variables, command=["/bin/bash", "-c", start], ready="Creating new log file"
+    ) as name:
         change = f"--entity-type brokers --entity-name 1 --add-config 'advertised.listeners=[{addresses}]'"
         shell(name, f"kafka-configs --alter --bootstrap-server 0.0.0.0:9092 {change}")
-        wait_until("the restart", lambda: "Checking need to trigger auto leader balancing" in logs(name))
+        wait_until(
+            "the restart", lambda: "Checking need to trigger auto leader balancing" in logs(name)
+        )
         assert_advertises(name)
-    # Rust with Apache's image writes its script as the image's user. .NET leaves a comma after the last address.
+    # Rust with Apache's image writes its script as the image's user. .NET leaves a comma after the
+    # last address.
     for script, ready in [
         (f"export KAFKA_ADVERTISED_LISTENERS={addresses}; /etc/kafka/docker/run", READY),
-        (f"export KAFKA_ADVERTISED_LISTENERS={addresses},; exec /etc/kafka/docker/run", "Transitioning from RECOVERY to RUNNING"),
+        (
+            f"export KAFKA_ADVERTISED_LISTENERS={addresses},; exec /etc/kafka/docker/run",
+            "Transitioning from RECOVERY to RUNNING",
+        ),
         (
             f"echo '' >/etc/confluent/docker/ensure; {zookeeper} KAFKA_ADVERTISED_LISTENERS={addresses} exec /etc/confluent/docker/run",
             "[KafkaServer id=1] started",
@@ -180,17 +278,38 @@ def scripts():
     file.write_text("listeners=SASL_PLAINTEXT://:9092\nsasl.enabled.mechanisms=PLAIN\n")
     for folder in ["/mnt/shared/config", "/etc/kafka/kraft", "/opt/bitnami/kafka/config"]:
         with container(options=[f"--volume={file}:{folder}/server.properties:ro"]) as name:
-            assert shell(name, "milena -b localhost topics list 2>/dev/null || echo refused") == "refused\n", folder
+            assert (
+                shell(name, "milena -b localhost topics list 2>/dev/null || echo refused")
+                == "refused\n"
+            ), folder
 
-    private = ["kafka-server-start", "/etc/kafka/server.properties", "--override", "listeners=PLAINTEXT://localhost:9092"]
+    private = [
+        "kafka-server-start",
+        "/etc/kafka/server.properties",
+        "--override",
+        "listeners=PLAINTEXT://localhost:9092",
+    ]
     with container(command=private) as name:
-        assert shell(name, 'nc -z localhost 9092; nc -z "$(hostname -i)" 9092 || echo closed') == "closed\n"
+        assert (
+            shell(name, 'nc -z localhost 9092; nc -z "$(hostname -i)" 9092 || echo closed')
+            == "closed\n"
+        )
 
     make_keys()
-    stores = ["KEYSTORE_FILENAME=broker.p12", "KEYSTORE_CREDENTIALS=password", "KEY_CREDENTIALS=password"]
-    variables = ["KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093", *(f"KAFKA_SSL_{store}" for store in stores)]
+    stores = [
+        "KEYSTORE_FILENAME=broker.p12",
+        "KEYSTORE_CREDENTIALS=password",
+        "KEY_CREDENTIALS=password",
+    ]
+    variables = [
+        "KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093",
+        *(f"KAFKA_SSL_{store}" for store in stores),
+    ]
     with container(variables, [f"--volume={KEYS}:/etc/kafka/secrets:ro"]) as name:
-        shell(name, "printf 'security.protocol=SSL\\nssl.truststore.type=PEM\\nssl.truststore.location=/etc/kafka/secrets/broker.pem' >tls")
+        shell(
+            name,
+            "printf 'security.protocol=SSL\\nssl.truststore.type=PEM\\nssl.truststore.location=/etc/kafka/secrets/broker.pem' >tls",
+        )
         assert_serves(name, "--bootstrap-server localhost:9093 --command-config tls")
 
 
@@ -200,8 +319,23 @@ def go():
 
 def java():
     class_path = WORK / "class-path"
-    execute("mvn", "-q", "-B", "dependency:build-classpath", f"-Dmdep.outputFile={class_path}", cwd=HERE / "java")
-    execute("java", "-XX:TieredStopAtLevel=1", "-cp", class_path.read_text(), HERE / "java/Main.java", IMAGE, IMAGE_WITH_VERSION_8)
+    execute(
+        "mvn",
+        "-q",
+        "-B",
+        "dependency:build-classpath",
+        f"-Dmdep.outputFile={class_path}",
+        cwd=HERE / "java",
+    )
+    execute(
+        "java",
+        "-XX:TieredStopAtLevel=1",
+        "-cp",
+        class_path.read_text(),
+        HERE / "java/Main.java",
+        IMAGE,
+        IMAGE_WITH_VERSION_8,
+    )
 
 
 def node():

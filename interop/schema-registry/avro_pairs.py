@@ -1,12 +1,22 @@
 """Random Avro schemas, and changes of them.
 
-A type is a dictionary with a `kind`. A named type can be at several places, also within itself; `render` defines it at the first one.
+A type is a dictionary with a `kind`. A named type can be at several places, also within itself;
+`render` defines it at the first one.
 """
 
 import copy
 import json
 
-DEFAULTS = {"null": None, "boolean": True, "int": 1, "long": 2, "float": 1.5, "double": 2.5, "bytes": "b", "string": "s"}
+DEFAULTS = {
+    "null": None,
+    "boolean": True,
+    "int": 1,
+    "long": 2,
+    "float": 1.5,
+    "double": 2.5,
+    "bytes": "b",
+    "string": "s",
+}
 LOGICAL_TYPES = {
     "int": ["date", "time-millis"],
     "long": ["time-micros", "timestamp-millis", "timestamp-micros", "local-timestamp-millis"],
@@ -47,9 +57,15 @@ def new_type(random, named, depth, kind=None):
     if kind in LOGICAL_TYPES and random.random() < 0.4:
         node["logical"] = random.choice(LOGICAL_TYPES[kind])
     if kind == "record":
-        node["fields"] = [new_field(random, named, depth - 1, name) for name in random.sample(FIELDS, random.randint(1, 2 + max(depth, 0)))]
+        node["fields"] = [
+            new_field(random, named, depth - 1, name)
+            for name in random.sample(FIELDS, random.randint(1, 2 + max(depth, 0)))
+        ]
     elif kind == "enum":
-        node |= {"symbols": random.sample(SYMBOLS, random.randint(1, 3)), "has_default": random.random() < 0.3}
+        node |= {
+            "symbols": random.sample(SYMBOLS, random.randint(1, 3)),
+            "has_default": random.random() < 0.3,
+        }
     elif kind == "fixed":
         node["size"] = random.choice([12, 16])
     elif kind == "union":
@@ -60,7 +76,12 @@ def new_type(random, named, depth, kind=None):
 
 
 def new_field(random, named, depth, name):
-    return {"name": name, "children": [new_type(random, named, depth)], "aliases": [], "has_default": random.random() < 0.4}
+    return {
+        "name": name,
+        "children": [new_type(random, named, depth)],
+        "aliases": [],
+        "has_default": random.random() < 0.4,
+    }
 
 
 def parts(node, found):
@@ -77,7 +98,9 @@ def mutate(random, node, named):
     if action == 0 and "name" in node:
         full_name = f"{node['namespace']}.{node['name']}" if kind in NAMED else node["name"]
         node["aliases"] += random.choice([[], [full_name], [full_name], [node["name"]]])
-        node["name"] = random.choice(FIELDS) if kind == "field" else f"T{random.randrange(len(named) + 3)}"
+        node["name"] = (
+            random.choice(FIELDS) if kind == "field" else f"T{random.randrange(len(named) + 3)}"
+        )
     elif action == 1 and kind in NAMED:
         node["namespace"] = random.choice(NAMESPACES)
     elif action == 2 and kind in NAMED:
@@ -90,7 +113,11 @@ def mutate(random, node, named):
     elif action == 3 and kind in LOGICAL_TYPES:
         node["logical"] = random.choice([None, *LOGICAL_TYPES[kind]])
     elif kind in DEFAULTS:
-        near = ["bytes", "string"] if kind in ("bytes", "string") else ["int", "long", "float", "double"]
+        near = (
+            ["bytes", "string"]
+            if kind in ("bytes", "string")
+            else ["int", "long", "float", "double"]
+        )
         node |= {"kind": random.choice(near if action else list(DEFAULTS)), "logical": None}
     elif kind == "fixed":
         node["size"] = 28 - node["size"]
@@ -120,7 +147,11 @@ def unique(items, key):
 
 
 def branches(union):
-    flat = [leaf for child in union["children"] for leaf in (branches(child) if child["kind"] == "union" else [child])]
+    flat = [
+        leaf
+        for child in union["children"]
+        for leaf in (branches(child) if child["kind"] == "union" else [child])
+    ]
     return unique(flat, lambda node: id(node) if node["kind"] in NAMED else node["kind"])
 
 
@@ -134,7 +165,9 @@ def default_of(node, depth=3):
     if depth == 0:
         raise RecursionError
     if kind == "record":
-        return {field["name"]: default_of(field["children"][0], depth - 1) for field in fields(node)}
+        return {
+            field["name"]: default_of(field["children"][0], depth - 1) for field in fields(node)
+        }
     if kind == "union":
         return default_of(branches(node)[0], depth)
     if kind == "enum":
@@ -148,22 +181,38 @@ def render(node, defined, namespace):
         return [render(branch, defined, namespace) for branch in branches(node)]
     schema = {"type": kind}
     if kind in NAMED:
-        name = node["name"] if node["namespace"] == namespace else f"{node['namespace']}.{node['name']}"
+        name = (
+            node["name"]
+            if node["namespace"] == namespace
+            else f"{node['namespace']}.{node['name']}"
+        )
         if any(node is other for other in defined):
             return name
         defined.append(node)
         schema |= {"name": name, "aliases": sorted(set(node["aliases"]))}
     if node.get("logical"):
-        schema |= {"logicalType": node["logical"], **({"precision": 4, "scale": 2} if node["logical"] == "decimal" else {})}
+        schema |= {
+            "logicalType": node["logical"],
+            **({"precision": 4, "scale": 2} if node["logical"] == "decimal" else {}),
+        }
     if kind == "record":
-        schema["fields"] = [render_field(field, defined, node["namespace"]) for field in fields(node)]
+        schema["fields"] = [
+            render_field(field, defined, node["namespace"]) for field in fields(node)
+        ]
     elif kind == "enum":
-        schema |= {"symbols": unique(node["symbols"], str), **({"default": node["symbols"][0]} if node["has_default"] else {})}
+        schema |= {
+            "symbols": unique(node["symbols"], str),
+            **({"default": node["symbols"][0]} if node["has_default"] else {}),
+        }
     elif kind == "fixed":
         schema["size"] = node["size"]
     elif kind in ("array", "map"):
-        schema["items" if kind == "array" else "values"] = render(node["children"][0], defined, namespace)
-    return kind if len(schema) == 1 else {key: value for key, value in schema.items() if value != []}
+        schema["items" if kind == "array" else "values"] = render(
+            node["children"][0], defined, namespace
+        )
+    return (
+        kind if len(schema) == 1 else {key: value for key, value in schema.items() if value != []}
+    )
 
 
 def render_field(field, defined, namespace):
@@ -171,6 +220,10 @@ def render_field(field, defined, namespace):
     if field["aliases"]:
         schema["aliases"] = sorted(set(field["aliases"]))
     try:
-        return schema | {"default": default_of(field["children"][0])} if field["has_default"] else schema
+        return (
+            schema | {"default": default_of(field["children"][0])}
+            if field["has_default"]
+            else schema
+        )
     except RecursionError:
         return schema

@@ -28,6 +28,9 @@ def pytest_runtest_protocol(item):
     option = item.config.getoption
     if not option("new_registry_for_each_test"):
         return (yield)
-    ports = [address.rpartition(":")[2] for address in [option("kafka_bootstrap_servers")[0], option("registry_url")]]
+    ports = [
+        address.rpartition(":")[2]
+        for address in [option("kafka_bootstrap_servers")[0], option("registry_url")]
+    ]
     with milena_broker(*ports):
         return (yield)

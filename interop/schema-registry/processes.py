@@ -26,5 +26,10 @@ def milena_broker(port=0, registry_port=0):
     """Yields the first line of the control protocol."""
     command = [os.environ["MILENA"], "broker", "--stdio", "--memory", f"--port={port}"]
     command += [] if registry_port is None else [f"--schema-registry={registry_port}"]
-    with running(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "RUST_LOG": "error"}) as process:
+    with running(
+        command,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        env={**os.environ, "RUST_LOG": "error"},
+    ) as process:
         yield json.loads(process.stdout.readline())

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
-"""Compares the embedded schema registry with other projects (Unix). docs/dev/test-suites.md has the steps, and docs/compatibility.md the results.
+"""Compares the embedded schema registry with other projects (Unix). docs/dev/test-suites.md has the
+steps, and docs/compatibility.md the results.
 
   python CHECKOUT     the registry tests of confluent-kafka-python
-  karapace CHECKOUT   the integration tests of Karapace, with a new registry for each test. Needs Python 3.12
-  avro-pairs          compares the verdicts on random pairs of Avro schemas with those of Java's library. Needs a JDK and Maven
+  karapace CHECKOUT   the integration tests of Karapace, with a new registry for each test. Needs
+                      Python 3.12
+  avro-pairs          compares the verdicts on random pairs of Avro schemas with those of Java's
+                      library. Needs a JDK and Maven
   serve-karapace CHECKOUT BOOTSTRAP PORT   only runs Karapace, for other tests
 
-Further arguments go to pytest. The command is target/debug/milena, or the one in MILENA. target/schema-registry keeps the libraries.
+Further arguments go to pytest. The command is target/debug/milena, or the one in MILENA.
+target/schema-registry keeps the libraries.
 """
 
 import argparse
@@ -30,8 +34,13 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parent.parent / "target"))
 WORK = TARGET / "schema-registry"
 AVRO_VERSION = "1.12.2"
 KARAPACE_FILES = [
-    "test_schema.py", "test_schema_protobuf.py", "test_schema_avro_references.py", "test_jsonschema.py",
-    "test_dependencies_compatibility_protobuf.py", "test_schema_compatibility.py", "test_schema_registry_mode.py",
+    "test_schema.py",
+    "test_schema_protobuf.py",
+    "test_schema_avro_references.py",
+    "test_jsonschema.py",
+    "test_dependencies_compatibility_protobuf.py",
+    "test_schema_compatibility.py",
+    "test_schema_registry_mode.py",
 ]
 # Karapace's fork of `avro` is not on PyPI.
 KARAPACE_PACKAGES = """accept-types aiohttp aiokafka async_lru avro==1.11.3 cachetools confluent-kafka cryptography dependency-injector
@@ -45,14 +54,20 @@ def install(name, packages):
     python, done = WORK / name / "bin/python", WORK / name / "complete"
     if not done.exists():
         subprocess.run([sys.executable, "-m", "venv", "--clear", WORK / name], check=True)
-        subprocess.run([python, "-m", "pip", "install", "--quiet", "--no-compile", *packages], check=True)
+        subprocess.run(
+            [python, "-m", "pip", "install", "--quiet", "--no-compile", *packages], check=True
+        )
         done.touch()
     return python
 
 
 def install_karapace(checkout):
     """Returns its Python and its environment."""
-    pins = re.findall(r"^([\w-]+)(?:\[.*\])?(==\S+)", (checkout / "requirements/requirements-dev.txt").read_text(), re.MULTILINE)
+    pins = re.findall(
+        r"^([\w-]+)(?:\[.*\])?(==\S+)",
+        (checkout / "requirements/requirements-dev.txt").read_text(),
+        re.MULTILINE,
+    )
     WORK.mkdir(parents=True, exist_ok=True)
     (WORK / "karapace.txt").write_text("\n".join(map("".join, pins)))
     python = install("karapace", [*KARAPACE_PACKAGES, "--constraint", WORK / "karapace.txt"])
@@ -63,14 +78,21 @@ def install_karapace(checkout):
 def karapace(checkout, bootstrap, port):
     python, environment = install_karapace(checkout)
     settings = {
-        "BOOTSTRAP_URI": bootstrap, "PORT": str(port), "ADVERTISED_HOSTNAME": "127.0.0.1", "KARAPACE_REGISTRY": "true",
-        "LOG_LEVEL": "ERROR", "WAITING_TIME_BEFORE_ACTING_AS_MASTER_MS": "200",
+        "BOOTSTRAP_URI": bootstrap,
+        "PORT": str(port),
+        "ADVERTISED_HOSTNAME": "127.0.0.1",
+        "KARAPACE_REGISTRY": "true",
+        "LOG_LEVEL": "ERROR",
+        "WAITING_TIME_BEFORE_ACTING_AS_MASTER_MS": "200",
     }
     environment |= {f"KARAPACE_{name}": value for name, value in settings.items()}
     with running([python, "-m", "karapace"], env=environment) as process:
         url = f"http://127.0.0.1:{port}"
         while process.poll() is None:
-            with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/master_available") as response:
+            with (
+                contextlib.suppress(OSError),
+                urllib.request.urlopen(f"{url}/master_available") as response,
+            ):
                 if json.load(response)["master_available"]:
                     break
             time.sleep(0.2)
@@ -82,16 +104,36 @@ def karapace(checkout, bootstrap, port):
 @contextlib.contextmanager
 def registry(karapace_checkout):
     """Yields the brokers and the URL of our registry, or of Karapace."""
-    with milena_broker(registry_port=None if karapace_checkout else 0) as hello, contextlib.ExitStack() as stack:
+    with (
+        milena_broker(registry_port=None if karapace_checkout else 0) as hello,
+        contextlib.ExitStack() as stack,
+    ):
         bootstrap = hello["bootstrap"]
-        yield bootstrap, hello["schema_registry_url"] or stack.enter_context(karapace(karapace_checkout, bootstrap, free_port()))
+        yield (
+            bootstrap,
+            hello["schema_registry_url"]
+            or stack.enter_context(karapace(karapace_checkout, bootstrap, free_port())),
+        )
 
 
 def python_suite(args, rest):
     pinned = (HERE.parent / "clients/librdkafka/requirements.txt").read_text().strip()
-    python = install("python", [pinned.replace("==", "[avro,json,protobuf]=="), "pytest", "pytest-asyncio", "pytest-timeout"])
+    python = install(
+        "python",
+        [
+            pinned.replace("==", "[avro,json,protobuf]=="),
+            "pytest",
+            "pytest-asyncio",
+            "pytest-timeout",
+        ],
+    )
     with registry(args.karapace) as (bootstrap, url):
-        servers = {"BROKERS": bootstrap, "SR_URL": url, "BROKERS_7_0_1": bootstrap, "SR_URL_7_0_1": url}
+        servers = {
+            "BROKERS": bootstrap,
+            "SR_URL": url,
+            "BROKERS_7_0_1": bootstrap,
+            "SR_URL_7_0_1": url,
+        }
         environment = {**os.environ, **servers, "PYTHONPATH": str(HERE / "stubs")}
         # The twins in `_async` work only with a cluster that the suite starts itself.
         command = [python, "-m", "pytest", "-q", "tests/integration/schema_registry/_sync", *rest]
@@ -106,13 +148,27 @@ def karapace_suite(args, rest):
         else:
             bootstrap, url = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
             rest = ["--new-registry-for-each-test", *rest]
-        options = ["-q", "-n0", "-p", "karapace_plugin", "--registry-url", url, "--kafka-bootstrap-servers", bootstrap]
+        options = [
+            "-q",
+            "-n0",
+            "-p",
+            "karapace_plugin",
+            "--registry-url",
+            url,
+            "--kafka-bootstrap-servers",
+            bootstrap,
+        ]
         files = [f"tests/integration/{name}" for name in KARAPACE_FILES]
-        return subprocess.run([python, "-m", "pytest", *files, *options, *rest], cwd=args.checkout, env=environment).returncode
+        return subprocess.run(
+            [python, "-m", "pytest", *files, *options, *rest], cwd=args.checkout, env=environment
+        ).returncode
 
 
 def serve_karapace(args, _):
-    with karapace(args.checkout, args.bootstrap, args.port) as url, contextlib.suppress(KeyboardInterrupt):
+    with (
+        karapace(args.checkout, args.bootstrap, args.port) as url,
+        contextlib.suppress(KeyboardInterrupt),
+    ):
         print(url, flush=True)
         while True:
             time.sleep(60)
@@ -122,22 +178,44 @@ def java_command(source):
     jars = WORK / f"jars-{AVRO_VERSION}"
     if not jars.exists():
         options = [f"-Davro.version={AVRO_VERSION}", f"-DoutputDirectory={jars}"]
-        subprocess.run(["mvn", "-q", "-B", "-f", HERE / "pom.xml", *options, "dependency:copy-dependencies"], check=True)
-    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dfile.encoding=UTF-8", "-cp", f"{jars}/*", HERE / source]
+        subprocess.run(
+            ["mvn", "-q", "-B", "-f", HERE / "pom.xml", *options, "dependency:copy-dependencies"],
+            check=True,
+        )
+    return [
+        "java",
+        "-Xmx256m",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        "-Dfile.encoding=UTF-8",
+        "-cp",
+        f"{jars}/*",
+        HERE / source,
+    ]
 
 
 def java_verdicts(pairs):
     command = java_command("AvroVerdicts.java")
     lines = "".join(f"{reader}\t{writer}\n" for reader, writer in pairs)
-    return subprocess.run(command, input=lines, stdout=subprocess.PIPE, text=True, check=True).stdout.split()
+    return subprocess.run(
+        command, input=lines, stdout=subprocess.PIPE, text=True, check=True
+    ).stdout.split()
 
 
 def compare_avro_pairs(args, _):
     generator, cases = random.Random(args.seed), []
     while len(cases) < args.pairs:
-        batch = [case for _ in range(args.pairs // 8 + 1) for case in avro_pairs.family(generator, 10)]
-        verdicts = java_verdicts((new, old) if level == "BACKWARD" else (old, new) for old, level, new in batch)
-        cases += [(*case, verdict) for case, verdict in zip(batch, verdicts, strict=True) if verdict != "invalid"]
+        batch = [
+            case for _ in range(args.pairs // 8 + 1) for case in avro_pairs.family(generator, 10)
+        ]
+        verdicts = java_verdicts(
+            (new, old) if level == "BACKWARD" else (old, new) for old, level, new in batch
+        )
+        cases += [
+            (*case, verdict)
+            for case, verdict in zip(batch, verdicts, strict=True)
+            if verdict != "invalid"
+        ]
     counts, subjects = dict.fromkeys(["compatible", "incompatible", "different"], 0), {}
     with registry(None) as (_, url):
         connection = http.client.HTTPConnection(url.removeprefix("http://"))
@@ -150,11 +228,19 @@ def compare_avro_pairs(args, _):
             if (old, level) not in subjects:
                 subject = subjects[old, level] = f"s{len(subjects)}"
                 request("PUT", f"/config/{subject}", compatibility=level)
-                if "id" not in (response := request("POST", f"/subjects/{subject}/versions", schema=old)):
+                if "id" not in (
+                    response := request("POST", f"/subjects/{subject}/versions", schema=old)
+                ):
                     print(f"refused: {response}\n  {old}")
-            response = request("POST", f"/compatibility/subjects/{subjects[old, level]}/versions/1?verbose=true", schema=new)
+            response = request(
+                "POST",
+                f"/compatibility/subjects/{subjects[old, level]}/versions/1?verbose=true",
+                schema=new,
+            )
             if response.get("is_compatible") != (expected == "compatible"):
-                print(f"{level} is {expected} in Java, and here {response}\n  old: {old}\n  new: {new}")
+                print(
+                    f"{level} is {expected} in Java, and here {response}\n  old: {old}\n  new: {new}"
+                )
                 expected = "different"
             counts[expected] += 1
     print(f"seed {args.seed}: {counts}")
@@ -166,16 +252,29 @@ def main():
         return Path(text).resolve(strict=True)
 
     os.environ.setdefault("MILENA", str(TARGET / "debug/milena"))
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     commands = parser.add_subparsers(required=True)
     parsers = {}
-    for name, run in [("python", python_suite), ("karapace", karapace_suite), ("serve-karapace", serve_karapace)]:
+    for name, run in [
+        ("python", python_suite),
+        ("karapace", karapace_suite),
+        ("serve-karapace", serve_karapace),
+    ]:
         parsers[name] = commands.add_parser(name)
         parsers[name].set_defaults(run=run)
         parsers[name].add_argument("checkout", type=folder)
     for name in ["python", "karapace"]:
-        parsers[name].add_argument("--karapace", type=folder, metavar="CHECKOUT", help="test one Karapace instead of our registry")
-    parsers["karapace"].add_argument("--shared", action="store_true", help="one registry for all tests")
+        parsers[name].add_argument(
+            "--karapace",
+            type=folder,
+            metavar="CHECKOUT",
+            help="test one Karapace instead of our registry",
+        )
+    parsers["karapace"].add_argument(
+        "--shared", action="store_true", help="one registry for all tests"
+    )
     parsers["serve-karapace"].add_argument("bootstrap")
     parsers["serve-karapace"].add_argument("port", type=int)
     pairs = commands.add_parser("avro-pairs")

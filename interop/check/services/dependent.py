@@ -1,4 +1,5 @@
-"""Services with a PostgreSQL, a Redis or an HTTP API. Each mistake is followed by its corrected twin.
+"""Services with a PostgreSQL, a Redis or an HTTP API. Each mistake is followed by its corrected
+twin.
 
 The argument names one; ../run.py has the tables, and the fault that must find the mistake.
 """
@@ -20,7 +21,9 @@ ADD = "insert into balances values (%(customer)s, %(amount)s) on conflict (custo
 
 
 class Database:
-    """Connects when it is needed, and again after an error. Each statement is a transaction, unless the service begins one."""
+    """Connects when it is needed, and again after an error. Each statement is a transaction, unless
+    the service begins one.
+    """
 
     connection = None
 
@@ -81,7 +84,9 @@ def exits_at_database_error():
 
 
 def stops_at_database_error():
-    """Its loop ends, but its process stays alive. It loses nothing, but does no more work until an operator restarts it."""
+    """Its loop ends, but its process stays alive. It loses nothing, but does no more work until an
+    operator restarts it.
+    """
     db, consumer = Database(), subscribe()
     with contextlib.suppress(psycopg2.Error):
         for batch in batches(consumer):
@@ -121,7 +126,9 @@ def skips_after_three_retries():
 
 
 def skips_after_ten_failed_statements():
-    """Waits for a connection for as long as it takes, as a pool does, but gives a statement only ten attempts."""
+    """Waits for a connection for as long as it takes, as a pool does, but gives a statement only
+    ten attempts.
+    """
     db = Database()
 
     def insert(order):
@@ -220,7 +227,9 @@ def invoices_without_receipt():
 
 
 def number_orders(worker_of):
-    """Stores each order with its position among those of its customer. Four threads share the records of a poll."""
+    """Stores each order with its position among those of its customer. Four threads share the
+    records of a poll.
+    """
     databases = [Database() for _ in range(4)]
     statement = "insert into positions select %(id)s, %(customer)s, count(*) from positions where customer = %(customer)s on conflict do nothing"
 
@@ -251,7 +260,12 @@ def pay_each(key_of_attempt, checks_status=True):
 
     def pay(order, attempt):
         try:
-            api.request("POST", os.environ["ACCOUNT"], json.dumps(order), {"Idempotency-Key": key_of_attempt(order, attempt)})
+            api.request(
+                "POST",
+                os.environ["ACCOUNT"],
+                json.dumps(order),
+                {"Idempotency-Key": key_of_attempt(order, attempt)},
+            )
             response = api.getresponse()
             response.read()
         except (OSError, http.client.HTTPException) as error:

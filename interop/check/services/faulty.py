@@ -1,4 +1,6 @@
-"""Services with one everyday mistake each. The argument names one; ../run.py has the fault that must find the mistake."""
+"""Services with one everyday mistake each. The argument names one; ../run.py has the fault that
+must find the mistake.
+"""
 
 import collections
 import hashlib
@@ -10,9 +12,29 @@ import time
 import uuid
 
 from confluent_kafka import KafkaException, TopicPartition
-from shop import Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, crash, database
+from shop import (
+    Writer,
+    batches,
+    cached_customers,
+    commit,
+    copy_and_alert,
+    copy_with_retries,
+    copy_with_small_queue,
+    crash,
+    database,
+)
 from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
-from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
+from shop import (
+    join_customers,
+    main,
+    order,
+    polls,
+    read_customers,
+    serve,
+    stopping,
+    subscribe,
+    transform,
+)
 
 
 def commits_before_database():
@@ -25,15 +47,25 @@ def commits_before_database():
 
 def commits_before_overwriting():
     """Keeps only the last order of each partition and customer, so a later order hides a lost one."""
-    consumer, db = subscribe(), database("result (number, customer, id, primary key (number, customer))")
+    consumer, db = (
+        subscribe(),
+        database("result (number, customer, id, primary key (number, customer))"),
+    )
     for batch in batches(consumer):
         commit(consumer)
         with db:
-            db.executemany("replace into result values (:number, :customer, :id)", [{**order(record), "number": record.partition()} for record in batch])
+            db.executemany(
+                "replace into result values (:number, :customer, :id)",
+                [{**order(record), "number": record.partition()} for record in batch],
+            )
 
 
 def audits_with_acks_1():
-    consumer, writer, audit = subscribe(), Writer(), Writer({"enable.idempotence": False, "acks": 1})
+    consumer, writer, audit = (
+        subscribe(),
+        Writer(),
+        Writer({"enable.idempotence": False, "acks": 1}),
+    )
     for batch in batches(consumer):
         writer.copy(batch)
         writer.flush()
@@ -52,7 +84,9 @@ def inserts_without_key():
 
 
 def auto_commits_async_work():
-    """Commits every 20 s what it has polled, while a thread still works on it. Its shutdown is careful."""
+    """Commits every 20 s what it has polled, while a thread still works on it. Its shutdown is
+    careful.
+    """
     waiting = queue.Queue()
 
     def work():
@@ -116,7 +150,9 @@ def ignores_delivery_errors(settings=None):
 
 
 def gives_up_rare_alerts():
-    """Retries an alert for 15 s, and then goes on without it. Only the last rounds of `refused-writes` last so long."""
+    """Retries an alert for 15 s, and then goes on without it. Only the last rounds of
+    `refused-writes` last so long.
+    """
     copy_and_alert(backoffs=[1, 2, 4, 8])
 
 
@@ -124,7 +160,12 @@ def checks_only_the_last_write():
     consumer, producer, errors = subscribe(), Writer({"enable.idempotence": False}).producer, []
     for batch in batches(consumer):
         for record in batch:
-            producer.produce("invoices", record.value(), record.key(), on_delivery=lambda error, _: errors.append(error))
+            producer.produce(
+                "invoices",
+                record.value(),
+                record.key(),
+                on_delivery=lambda error, _: errors.append(error),
+            )
         producer.flush()
         if errors[-1]:
             crash("a write failed")
@@ -132,7 +173,9 @@ def checks_only_the_last_write():
 
 
 def commits_queue_at_revocation():
-    """Commits each order after its work. But at a revocation, it forgets the orders that are still waiting, and commits its position."""
+    """Commits each order after its work. But at a revocation, it forgets the orders that are still
+    waiting, and commits its position.
+    """
     waiting, db = collections.deque(), database("result (id primary key, amount)")
 
     def revoke(consumer, _):
@@ -142,7 +185,9 @@ def commits_queue_at_revocation():
 
     consumer = subscribe(on_revoke=revoke)
     while not stopping.is_set():
-        waiting.extend(record for record in consumer.consume(100, 0 if waiting else 0.02) if not record.error())
+        waiting.extend(
+            record for record in consumer.consume(100, 0 if waiting else 0.02) if not record.error()
+        )
         if waiting:
             time.sleep(0.003)
             with db:
@@ -156,7 +201,10 @@ def no_retries():
 
 def exceeds_poll_interval():
     """Keeps up with a steady feed, but needs 8 s for a backlog of 1,000 records."""
-    consumer, writer = subscribe({"max.poll.interval.ms": 6000, "session.timeout.ms": 6000}), Writer()
+    consumer, writer = (
+        subscribe({"max.poll.interval.ms": 6000, "session.timeout.ms": 6000}),
+        Writer(),
+    )
     for batch in batches(consumer, 1000):
         batch += [record for record in consumer.consume(1000, 0.5) if not record.error()]
         time.sleep(0.008 * len(batch))
@@ -176,13 +224,17 @@ def commits_after_transaction():
 
 
 def hangs_in_librdkafka():
-    """Its loop is right, but the library can wait for ever for a coordinator that has left the metadata (librdkafka#5511)."""
+    """Its loop is right, but the library can wait for ever for a coordinator that has left the
+    metadata (librdkafka#5511).
+    """
     consumer, writer = subscribe(), Writer({"transactional.id": "billing"})
     writer.producer.init_transactions()
     for batch in batches(consumer):
         writer.producer.begin_transaction()
         writer.copy(batch)
-        writer.producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30)
+        writer.producer.send_offsets_to_transaction(
+            consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30
+        )
         writer.producer.commit_transaction(30)
 
 
@@ -193,7 +245,9 @@ def aborts_without_rewind():
         writer.producer.begin_transaction()
         try:
             writer.copy(batch)
-            writer.producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30)
+            writer.producer.send_offsets_to_transaction(
+                consumer.position(consumer.assignment()), consumer.consumer_group_metadata(), 30
+            )
             writer.producer.commit_transaction(30)
         except KafkaException as error:
             if not error.args[0].txn_requires_abort():
@@ -222,8 +276,16 @@ def commits_without_flush():
 
 
 def commits_highest_ack():
-    """The outputs of one input partition go to several brokers, so their acknowledgements can overtake each other."""
-    consumer = subscribe({"enable.auto.commit": True, "enable.auto.offset.store": False, "auto.commit.interval.ms": 1000})
+    """The outputs of one input partition go to several brokers, so their acknowledgements can
+    overtake each other.
+    """
+    consumer = subscribe(
+        {
+            "enable.auto.commit": True,
+            "enable.auto.offset.store": False,
+            "auto.commit.interval.ms": 1000,
+        }
+    )
     producer, highest = Writer().producer, {}
 
     def store(error, record):
@@ -235,7 +297,12 @@ def commits_highest_ack():
 
     for batch in polls(consumer):
         for record in batch:
-            producer.produce("invoices", record.value(), record.value(), on_delivery=lambda error, _, record=record: store(error, record))
+            producer.produce(
+                "invoices",
+                record.value(),
+                record.value(),
+                on_delivery=lambda error, _, record=record: store(error, record),
+            )
         producer.poll(0)
 
 
@@ -264,7 +331,10 @@ def adds_up_redeliveries():
     consumer, db = subscribe(), database("result (customer primary key, total)")
     for batch in batches(consumer):
         with db:
-            db.executemany("insert into result values (:customer, :amount) on conflict do update set total = total + :amount", map(order, batch))
+            db.executemany(
+                "insert into result values (:customer, :amount) on conflict do update set total = total + :amount",
+                map(order, batch),
+            )
         commit(consumer)
 
 
@@ -272,23 +342,34 @@ def marks_before_sending():
     consumer, writer, db = subscribe(), Writer(), database("sent (id primary key)")
     for batch in batches(consumer):
         with db:
-            new = [record for record in batch if db.execute("insert or ignore into sent values (:id)", order(record)).rowcount]
+            new = [
+                record
+                for record in batch
+                if db.execute("insert or ignore into sent values (:id)", order(record)).rowcount
+            ]
         writer.copy(new)
         writer.flush()
         commit(consumer)
 
 
 def marks_before_inserting():
-    """Its table of handled orders has a transaction of its own. No Kafka request lies between the two."""
+    """Its table of handled orders has a transaction of its own. No Kafka request lies between the
+    two.
+    """
     consumer, db = subscribe(), database("handled (id primary key)", "result (id, amount)")
     for batch in batches(consumer):
         for record in batch:
             time.sleep(0.001)
             with db:
-                is_new = db.execute("insert or ignore into handled values (:id)", order(record)).rowcount
+                is_new = db.execute(
+                    "insert or ignore into handled values (:id)", order(record)
+                ).rowcount
             time.sleep(0.001)
             with db:
-                db.execute("insert into result select :id, :amount where :is_new", {**order(record), "is_new": is_new})
+                db.execute(
+                    "insert into result select :id, :amount where :is_new",
+                    {**order(record), "is_new": is_new},
+                )
         commit(consumer)
 
 
@@ -297,8 +378,16 @@ def commits_open_digests():
 
 
 def commits_open_checksums():
-    """All that its digests say about the orders looks like a random id, so only the control run keeps it from passing."""
-    send_digests(20, True, lambda numbers: {"checksum": hashlib.sha256(os.urandom(8) + "".join(numbers).encode()).hexdigest()})
+    """All that its digests say about the orders looks like a random id, so only the control run
+    keeps it from passing.
+    """
+    send_digests(
+        20,
+        True,
+        lambda numbers: {
+            "checksum": hashlib.sha256(os.urandom(8) + "".join(numbers).encode()).hexdigest()
+        },
+    )
 
 
 def commits_open_bundles():
@@ -306,7 +395,9 @@ def commits_open_bundles():
 
 
 def totals_name_last_order():
-    """Its totals are only in memory. Each names the last order in it, so every id arrives although the totals are wrong."""
+    """Its totals are only in memory. Each names the last order in it, so every id arrives although
+    the totals are wrong.
+    """
     totals = collections.Counter()
 
     def add(record):
@@ -323,7 +414,9 @@ def ships_after_commit():
     for batch in batches(consumer):
         for kind in ["invoice", "shipment"]:
             for record in batch:
-                writer.send(record.key(), json.dumps({"kind": kind, "order": order(record)["number"]}))
+                writer.send(
+                    record.key(), json.dumps({"kind": kind, "order": order(record)["number"]})
+                )
             writer.flush()
             if kind == "invoice":
                 commit(consumer)
@@ -373,7 +466,9 @@ def thread_dies_at_refused_commit():
 
 
 def hangs_after_a_timeout():
-    """Its loop ends after a failed write, but the process stays alive, and its consumer goes on fetching."""
+    """Its loop ends after a failed write, but the process stays alive, and its consumer goes on
+    fetching.
+    """
     consumer, writer = subscribe(), Writer({"message.timeout.ms": 5000})
     for batch in batches(consumer):
         writer.copy(batch)
@@ -389,7 +484,9 @@ def writes_changelog_after_commit():
 
 
 def keeps_one_dead_letter_per_key():
-    """Collects its failed writes in a dictionary, so only the last failure of each customer becomes a dead letter."""
+    """Collects its failed writes in a dictionary, so only the last failure of each customer becomes
+    a dead letter.
+    """
     consumer, writer, letters = subscribe(), Writer({"enable.idempotence": False}), Writer()
     for batch in batches(consumer):
         for record in batch:

@@ -1,4 +1,6 @@
-"""What the services of the collection share. An order is JSON with an id, a longer number, a customer, an amount and some words."""
+"""What the services of the collection share. An order is JSON with an id, a longer number, a
+customer, an amount and some words.
+"""
 
 import collections
 import json
@@ -10,7 +12,14 @@ import threading
 import time
 from pathlib import Path
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 
 BOOTSTRAP = {"bootstrap.servers": os.environ.get("KAFKA_BOOTSTRAP_SERVERS", "localhost:9092")}
 SETTINGS = {**BOOTSTRAP, "socket.timeout.ms": 5000}
@@ -66,7 +75,12 @@ class Writer:
         self.failed = []
 
     def send(self, key, value, topic="invoices"):
-        self.producer.produce(topic, value, key, on_delivery=lambda error, _: error and self.failed.append((key, value, error)))
+        self.producer.produce(
+            topic,
+            value,
+            key,
+            on_delivery=lambda error, _: error and self.failed.append((key, value, error)),
+        )
 
     def copy(self, records):
         for record in records:
@@ -78,7 +92,11 @@ class Writer:
             crash(f"a write failed: {self.failed[0]}")
 
 
-def transform(outputs=lambda record: [(record.key(), record.value())], consumer_settings=None, producer_settings=None):
+def transform(
+    outputs=lambda record: [(record.key(), record.value())],
+    consumer_settings=None,
+    producer_settings=None,
+):
     """The at-least-once loop: writes the outputs of a batch, waits for them, and commits."""
     consumer, writer = subscribe(consumer_settings), Writer(producer_settings)
     for batch in batches(consumer):
@@ -90,7 +108,9 @@ def transform(outputs=lambda record: [(record.key(), record.value())], consumer_
 
 
 def write_with_retries(writer, records, topic, backoffs):
-    """Writes the records again after each of these pauses in seconds. Returns when they are written, or when the pauses have run out."""
+    """Writes the records again after each of these pauses in seconds. Returns when they are
+    written, or when the pauses have run out.
+    """
 
     def is_written():
         writer.failed.clear()
@@ -115,26 +135,50 @@ def copy_with_retries(backoffs):
 
 
 def copy_and_alert(backoffs):
-    """Also writes an alert for two of the 1,000 orders, so a fault that waits for alerts soon uses up its input."""
+    """Also writes an alert for two of the 1,000 orders, so a fault that waits for alerts soon uses
+    up its input.
+    """
     consumer, writer, alerts = subscribe(), Writer(), Writer({"enable.idempotence": False})
     for batch in batches(consumer):
         writer.copy(batch)
         writer.flush()
-        write_with_retries(alerts, [record for record in batch if order(record)["id"] in [300, 900]], "alerts", backoffs)
+        write_with_retries(
+            alerts,
+            [record for record in batch if order(record)["id"] in [300, 900]],
+            "alerts",
+            backoffs,
+        )
         commit(consumer)
 
 
 def copy_with_small_queue(drops_when_full):
-    """Writes without waiting, and commits only up to the oldest record that is still in the producer's queue of 500."""
-    consumer = subscribe({"enable.auto.commit": True, "enable.auto.offset.store": False, "auto.commit.interval.ms": 500})
-    producer, uncommitted = Writer({"queue.buffering.max.messages": 500, "linger.ms": 1}).producer, collections.deque()
+    """Writes without waiting, and commits only up to the oldest record that is still in the
+    producer's queue of 500.
+    """
+    consumer = subscribe(
+        {
+            "enable.auto.commit": True,
+            "enable.auto.offset.store": False,
+            "auto.commit.interval.ms": 500,
+        }
+    )
+    producer, uncommitted = (
+        Writer({"queue.buffering.max.messages": 500, "linger.ms": 1}).producer,
+        collections.deque(),
+    )
 
     def send(record, done):
-        # A busy machine can fill the queue for a moment. The faulty service waits that out, so that it loses records only under a fault.
+        # A busy machine can fill the queue for a moment. The faulty service waits that out, so that
+        # it loses records only under a fault.
         gives_up_at = time.monotonic() + 1
         while True:
             try:
-                return producer.produce("invoices", record.value(), record.key(), on_delivery=lambda error, _: crash(error) if error else done.set())
+                return producer.produce(
+                    "invoices",
+                    record.value(),
+                    record.key(),
+                    on_delivery=lambda error, _: crash(error) if error else done.set(),
+                )
             except BufferError:
                 if drops_when_full and time.monotonic() > gives_up_at:
                     return done.set()
@@ -152,9 +196,20 @@ def copy_with_small_queue(drops_when_full):
                 print("the partition was revoked:", error, flush=True)
 
 
-def send_digests(window, commits_each_poll, content=lambda numbers: {"body": "Your orders: " + ", ".join(numbers)}):
-    """Writes one record for each customer so many seconds after the first order of a window, and at SIGTERM."""
-    consumer, writer, digests, opened_at = subscribe(), Writer(), collections.defaultdict(list), time.monotonic()
+def send_digests(
+    window,
+    commits_each_poll,
+    content=lambda numbers: {"body": "Your orders: " + ", ".join(numbers)},
+):
+    """Writes one record for each customer so many seconds after the first order of a window, and at
+    SIGTERM.
+    """
+    consumer, writer, digests, opened_at = (
+        subscribe(),
+        Writer(),
+        collections.defaultdict(list),
+        time.monotonic(),
+    )
 
     def send():
         for customer, numbers in digests.items():
@@ -175,12 +230,21 @@ def send_digests(window, commits_each_poll, content=lambda numbers: {"body": "Yo
 
 
 def write_bundles(commits_open_bundles):
-    """Writes ten orders of a partition as one record, the large ones apart from the small ones. Flushes after 5 s without input."""
+    """Writes ten orders of a partition as one record, the large ones apart from the small ones.
+    Flushes after 5 s without input.
+    """
     bundles, positions, received_at = collections.defaultdict(list), {}, time.monotonic()
-    consumer, writer = subscribe(on_revoke=lambda *_: (bundles.clear(), positions.clear())), Writer()
+    consumer, writer = (
+        subscribe(on_revoke=lambda *_: (bundles.clear(), positions.clear())),
+        Writer(),
+    )
 
     def send(name):
-        writer.send(None, json.dumps({"orders": [order(record)["number"] for record in bundles.pop(name)]}), "bundles")
+        writer.send(
+            None,
+            json.dumps({"orders": [order(record)["number"] for record in bundles.pop(name)]}),
+            "bundles",
+        )
 
     for batch in polls(consumer):
         for record in batch:
@@ -197,12 +261,18 @@ def write_bundles(commits_open_bundles):
             offsets = dict(positions)
             for (number, _), records in {} if commits_open_bundles else bundles.items():
                 offsets[number] = min(offsets[number], records[0].offset())
-            commit(consumer, offsets=[TopicPartition("orders", *entry) for entry in offsets.items()])
+            commit(
+                consumer, offsets=[TopicPartition("orders", *entry) for entry in offsets.items()]
+            )
 
 
 def copy_through_retry_topic(checks_retry_writes):
     """Sends every twentieth order through a topic for retries, which it also reads."""
-    consumer, writer, retries = subscribe(topics=["orders", "orders.retry"]), Writer(), Writer({"enable.idempotence": False})
+    consumer, writer, retries = (
+        subscribe(topics=["orders", "orders.retry"]),
+        Writer(),
+        Writer({"enable.idempotence": False}),
+    )
     for batch in batches(consumer):
         for record in batch:
             if record.topic() == "orders" and order(record)["id"] % 20 == 19:
@@ -230,8 +300,21 @@ def copy_with_history(commits_before_history):
 
 
 def read_customers(timeout):
-    """Returns the region of each customer. Reads the topic up to its end, or until a poll with this timeout in seconds is empty."""
-    table, regions, finished = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}), {}, set()
+    """Returns the region of each customer. Reads the topic up to its end, or until a poll with this
+    timeout in seconds is empty.
+    """
+    table, regions, finished = (
+        Consumer(
+            {
+                **SETTINGS,
+                "group.id": "unused",
+                "enable.auto.commit": False,
+                "enable.partition.eof": True,
+            }
+        ),
+        {},
+        set(),
+    )
     table.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in range(3)])
     while len(finished) < 3 and (record := table.poll(timeout)) is not None:
         if not record.error():
@@ -244,7 +327,9 @@ def read_customers(timeout):
 
 
 def cached_customers(timeout):
-    """Like `read_customers`, but reads the topic only at the first start, and then keeps the table in a file."""
+    """Like `read_customers`, but reads the topic only at the first start, and then keeps the table
+    in a file.
+    """
     path = Path(os.environ["MILENA_RUN_DIR"], "customers.json")
     if not path.exists():
         path.with_suffix(".new").write_text(json.dumps(read_customers(timeout)))

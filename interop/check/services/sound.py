@@ -9,9 +9,29 @@ import time
 import uuid
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
-from shop import SETTINGS, Writer, batches, cached_customers, commit, copy_and_alert, copy_with_retries, copy_with_small_queue, database
+from shop import (
+    SETTINGS,
+    Writer,
+    batches,
+    cached_customers,
+    commit,
+    copy_and_alert,
+    copy_with_retries,
+    copy_with_small_queue,
+    database,
+)
 from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
-from shop import join_customers, main, order, polls, read_customers, serve, stopping, subscribe, transform
+from shop import (
+    join_customers,
+    main,
+    order,
+    polls,
+    read_customers,
+    serve,
+    stopping,
+    subscribe,
+    transform,
+)
 
 
 def commits_each_batch():
@@ -19,7 +39,9 @@ def commits_each_batch():
 
 
 def default_timeouts():
-    """Keeps librdkafka's timeouts and its automatic commits, but stores an offset only after its write."""
+    """Keeps librdkafka's timeouts and its automatic commits, but stores an offset only after its
+    write.
+    """
     del SETTINGS["socket.timeout.ms"]
     consumer = subscribe({"enable.auto.commit": True, "enable.auto.offset.store": False})
     writer = Writer({"enable.idempotence": False})
@@ -35,11 +57,20 @@ def retries_for_ever():
 
 
 def filters():
-    transform(lambda record: [(record.key(), record.value())] if order(record)["amount"] > 80 else [])
+    transform(
+        lambda record: [(record.key(), record.value())] if order(record)["amount"] > 80 else []
+    )
 
 
 def adds_time_and_id():
-    transform(lambda record: [(record.key(), json.dumps({**order(record), "meta": {"at": time.time(), "id": str(uuid.uuid4())}}))])
+    transform(
+        lambda record: [
+            (
+                record.key(),
+                json.dumps({**order(record), "meta": {"at": time.time(), "id": str(uuid.uuid4())}}),
+            )
+        ]
+    )
 
 
 def announces_customers():
@@ -56,7 +87,10 @@ def announces_customers():
 
 def splits_words():
     """Writes many equal records on purpose, and uses the consumer protocol of KIP-848."""
-    transform(lambda record: [(None, word) for word in order(record)["words"].split()], {"group.protocol": "consumer"})
+    transform(
+        lambda record: [(None, word) for word in order(record)["words"].split()],
+        {"group.protocol": "consumer"},
+    )
 
 
 def joins_customers():
@@ -79,18 +113,39 @@ def writes_avro():
     """Its records have a timestamp and no key, so they can be compared only after they are decoded."""
     import urllib.request
 
-    schema = {"type": "record", "name": "Invoice", "fields": [{"name": name, "type": "double"} for name in ["id", "amount", "at"]]}
-    url, body = os.environ["SCHEMA_REGISTRY_URL"] + "/subjects/invoices-value/versions", json.dumps({"schema": json.dumps(schema)})
-    response = urllib.request.urlopen(urllib.request.Request(url, body.encode(), {"content-type": "application/json"}))
+    schema = {
+        "type": "record",
+        "name": "Invoice",
+        "fields": [{"name": name, "type": "double"} for name in ["id", "amount", "at"]],
+    }
+    url, body = (
+        os.environ["SCHEMA_REGISTRY_URL"] + "/subjects/invoices-value/versions",
+        json.dumps({"schema": json.dumps(schema)}),
+    )
+    response = urllib.request.urlopen(
+        urllib.request.Request(url, body.encode(), {"content-type": "application/json"})
+    )
     header = struct.pack(">bi", 0, json.load(response)["id"])
-    transform(lambda record: [(None, header + struct.pack("<ddd", order(record)["id"], order(record)["amount"], time.time()))])
+    transform(
+        lambda record: [
+            (
+                None,
+                header
+                + struct.pack("<ddd", order(record)["id"], order(record)["amount"], time.time()),
+            )
+        ]
+    )
 
 
 def deduplicates():
     consumer, writer, db = subscribe(), Writer(), database("sent (id primary key)")
     for batch in batches(consumer):
         with db:
-            writer.copy(record for record in batch if db.execute("insert or ignore into sent values (:id)", order(record)).rowcount)
+            writer.copy(
+                record
+                for record in batch
+                if db.execute("insert or ignore into sent values (:id)", order(record)).rowcount
+            )
             writer.flush()
         commit(consumer)
 
@@ -126,11 +181,22 @@ def offsets_in_database():
     db = database("result (customer primary key, total)", "offsets (number primary key, next)")
     offsets = dict(db.execute("select * from offsets"))
     consumer = Consumer({**SETTINGS, "group.id": "unused", "enable.auto.commit": False})
-    consumer.assign([TopicPartition("orders", number, offsets.get(number, OFFSET_BEGINNING)) for number in range(3)])
+    consumer.assign(
+        [
+            TopicPartition("orders", number, offsets.get(number, OFFSET_BEGINNING))
+            for number in range(3)
+        ]
+    )
     for batch in batches(consumer):
         with db:
-            db.executemany("insert into result values (:customer, :amount) on conflict do update set total = total + :amount", map(order, batch))
-            db.executemany("replace into offsets values (?, ?)", [(record.partition(), record.offset() + 1) for record in batch])
+            db.executemany(
+                "insert into result values (:customer, :amount) on conflict do update set total = total + :amount",
+                map(order, batch),
+            )
+            db.executemany(
+                "replace into offsets values (?, ?)",
+                [(record.partition(), record.offset() + 1) for record in batch],
+            )
 
 
 def outbox():
@@ -144,13 +210,18 @@ def outbox():
                 writer.send(key, value)
             writer.flush()
             with db:
-                db.executemany("update outbox set sent = 1 where key = ?", [(key,) for key, _ in rows])
+                db.executemany(
+                    "update outbox set sent = 1 where key = ?", [(key,) for key, _ in rows]
+                )
 
     consumer, db = subscribe(), database("outbox (key primary key, value, sent)")
     threading.Thread(target=relay, daemon=True).start()
     for batch in batches(consumer):
         with db:
-            db.executemany("insert or ignore into outbox values (?, ?, 0)", [(record.key(), record.value()) for record in batch])
+            db.executemany(
+                "insert or ignore into outbox values (?, ?, 0)",
+                [(record.key(), record.value()) for record in batch],
+            )
         commit(consumer)
 
 
@@ -206,11 +277,18 @@ def writes_changelog():
 
 
 def stops_at_expired_offsets():
-    """Starts a new group at the beginning, but leaves the decision about an invalid offset to an operator."""
+    """Starts a new group at the beginning, but leaves the decision about an invalid offset to an
+    operator.
+    """
 
     def on_assign(consumer, partitions):
         committed = consumer.committed(partitions)
-        consumer.assign([TopicPartition(entry.topic, entry.partition, max(entry.offset, 0)) for entry in committed])
+        consumer.assign(
+            [
+                TopicPartition(entry.topic, entry.partition, max(entry.offset, 0))
+                for entry in committed
+            ]
+        )
 
     consumer, writer = subscribe({"auto.offset.reset": "error"}, on_assign=on_assign), Writer()
     for batch in batches(consumer):

@@ -1,10 +1,11 @@
-"""kafka-python as the tests need it: produces the numbers that it is told, or prints what a group consumes.
+"""kafka-python as the tests need it: produces the numbers that it is told, or prints what a group
+consumes.
 
-client.py produce BOOTSTRAP TOPIC: each line of the input is a number; it goes to partition number % 3, and once it is acknowledged,
-"acked PARTITION OFFSET NUMBER" is printed.
-client.py consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input ends, and commits.
-client.py trace BOOTSTRAP INPUT OUTPUT: with OpenTelemetry's instrumentation, sends a record to INPUT, and reads one from OUTPUT. Prints
-"TRACE SPAN PARENT" for both spans.
+client.py produce BOOTSTRAP TOPIC: each line of the input is a number; it goes to partition number %
+3, and once it is acknowledged, "acked PARTITION OFFSET NUMBER" is printed.
+client.py consume BOOTSTRAP TOPIC GROUP: prints "consumed PARTITION OFFSET NUMBER" until its input
+ends, and commits. client.py trace BOOTSTRAP INPUT OUTPUT: with OpenTelemetry's instrumentation,
+sends a record to INPUT, and reads one from OUTPUT. Prints "TRACE SPAN PARENT" for both spans.
 """
 
 import os
@@ -68,8 +69,8 @@ def consume(bootstrap, topic, group):
     )
     over = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), over.set()), daemon=True).start()
-    # kafka-python 3.0 can join before it knows the partitions, and joins again when it does. If a poll times out during this second join,
-    # the consumer stays without partitions for ever.
+    # kafka-python 3.0 can join before it knows the partitions, and joins again when it does. If a
+    # poll times out during this second join, the consumer stays without partitions for ever.
     while not consumer.partitions_for_topic(topic):
         over.wait(0.1)
     while not over.is_set():
@@ -89,7 +90,11 @@ def trace(bootstrap, input_topic, output_topic):
 
     class Printer(SpanProcessor):
         def on_end(self, span):
-            say(f"{span.context.trace_id:032x}", f"{span.context.span_id:016x}", f"{span.parent.span_id if span.parent else 0:016x}")
+            say(
+                f"{span.context.trace_id:032x}",
+                f"{span.context.span_id:016x}",
+                f"{span.parent.span_id if span.parent else 0:016x}",
+            )
 
     provider = TracerProvider()
     provider.add_span_processor(Printer())

@@ -20,11 +20,20 @@ if sys.argv[1] == "copy":
     runpy.run_path(os.path.join(os.path.dirname(__file__), "copier.py"))
 
 _, bootstrap, topic, group, protocol = sys.argv[1:]
-settings = {"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+settings = {
+    "bootstrap.servers": bootstrap,
+    "group.id": group,
+    "auto.offset.reset": "earliest",
+    "enable.auto.commit": False,
+}
 if protocol == "consumer":
     settings["group.protocol"] = protocol
 else:
-    settings |= {"partition.assignment.strategy": protocol, "session.timeout.ms": 10000, "heartbeat.interval.ms": 500}
+    settings |= {
+        "partition.assignment.strategy": protocol,
+        "session.timeout.ms": 10000,
+        "heartbeat.interval.ms": 500,
+    }
 consumer = Consumer(settings)
 uncommitted = {}
 
@@ -52,11 +61,19 @@ def on_revoke(_, partitions):
 
 def commit():
     before = generation()
-    offsets = [TopicPartition(topic, partition, offset) for partition, offset in uncommitted.items()]
+    offsets = [
+        TopicPartition(topic, partition, offset) for partition, offset in uncommitted.items()
+    ]
     try:
         for each in consumer.commit(offsets=offsets, asynchronous=False):
             if each.error is None:
-                report("committed", before, generation(), each.partition, uncommitted.pop(each.partition))
+                report(
+                    "committed",
+                    before,
+                    generation(),
+                    each.partition,
+                    uncommitted.pop(each.partition),
+                )
     except KafkaException as error:
         print("not committed:", error, file=sys.stderr)
 

@@ -1,4 +1,5 @@
-"""librdkafka's programs for `hard-worlds`. src/bin/interop/hard_worlds/programs/mod.rs describes the arguments, the input and the output.
+"""librdkafka's programs for `hard-worlds`. src/bin/interop/hard_worlds/programs/mod.rs describes
+the arguments, the input and the output.
 
 programs/drop_in.rs makes the same calls: change both together.
 """
@@ -49,8 +50,11 @@ def records_of(line):
     first, count, size, stride, keys, timestamp = map(int, line.split()[1:])
     for number in range(first, first + count):
         start, text = number * stride % (len(filler) - size), b"%d " % number
-        value = text + filler[start + len(text):start + size]
-        yield number, {"value": value, "key": str(number % keys) if keys else None, "timestamp": timestamp}
+        value = text + filler[start + len(text) : start + size]
+        yield (
+            number,
+            {"value": value, "key": str(number % keys) if keys else None, "timestamp": timestamp},
+        )
 
 
 def send(producer, to, **record):
@@ -74,7 +78,14 @@ def produce():
     for line in sys.stdin:
         for number, record in records_of(line):
             try:
-                send(producer, topic, on_delivery=lambda error, _, n=number: report("failed" if error else "ok", n, 1, error), **record)
+                send(
+                    producer,
+                    topic,
+                    on_delivery=lambda error, _, n=number: report(
+                        "failed" if error else "ok", n, 1, error
+                    ),
+                    **record,
+                )
             except KafkaException as error:
                 report("refused", number, 1, error)
     is_closing.set()
@@ -128,7 +139,10 @@ def run_member():
     report("ready")
     try:
         while not is_closing.is_set():
-            while len(batch) < MAX_POLL_RECORDS and (record := consumer.poll(0 if batch else 0.5)) is not None:
+            while (
+                len(batch) < MAX_POLL_RECORDS
+                and (record := consumer.poll(0 if batch else 0.5)) is not None
+            ):
                 if record.error():
                     if record.error().fatal():
                         raise KafkaException(record.error())
@@ -152,18 +166,27 @@ def run_member():
 
 
 def copy(batch, consumer, producer):
-    ends = {each.partition(): TopicPartition(topic, each.partition(), each.offset() + 1) for each in batch}
+    ends = {
+        each.partition(): TopicPartition(topic, each.partition(), each.offset() + 1)
+        for each in batch
+    }
     try:
         producer.begin_transaction()
         for record in batch:
             send(producer, topic + "-copy", value=record.value(), partition=record.partition())
         member = consumer.consumer_group_metadata()
-        retry(lambda timeout: producer.send_offsets_to_transaction(list(ends.values()), member, timeout))
+        retry(
+            lambda timeout: producer.send_offsets_to_transaction(
+                list(ends.values()), member, timeout
+            )
+        )
         retry(producer.commit_transaction)
     except KafkaException as error:
         print("not committed:", error, file=sys.stderr)
         retry(producer.abort_transaction)
-        for partition, offset in {each.partition(): each.offset() for each in reversed(batch)}.items():
+        for partition, offset in {
+            each.partition(): each.offset() for each in reversed(batch)
+        }.items():
             consumer.seek(TopicPartition(topic, partition, offset))
 
 
@@ -182,14 +205,21 @@ def member():
 
 
 def read():
-    """Prints the committed records. It first writes a record to the end of each partition, so that it can wait for all before it."""
+    """Prints the committed records. It first writes a record to the end of each partition, so that
+    it can wait for all before it.
+    """
     producer = new_producer()
     unfinished = set(producer.list_topics(topic, TIMEOUT).topics[topic].partitions)
     for partition in unfinished:
         producer.produce(topic, b"end", b"end", partition)
     producer.flush(TIMEOUT)
-    consumer = Consumer(settings["consumer"] | {"group.id": "reader", "enable.auto.commit": False, "check.crcs": True})
-    consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in unfinished])
+    consumer = Consumer(
+        settings["consumer"]
+        | {"group.id": "reader", "enable.auto.commit": False, "check.crcs": True}
+    )
+    consumer.assign(
+        [TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in unfinished]
+    )
     lines = []
     while unfinished:
         record = consumer.poll(2 * TIMEOUT)

@@ -6,7 +6,10 @@ from confluent_kafka import Consumer, Producer
 from testcontainers.community.kafka import KafkaContainer
 
 image, image_with_version_8 = sys.argv[1:3]
-for mode, container in [("ZooKeeper", KafkaContainer(image)), ("KRaft", KafkaContainer(image_with_version_8).with_kraft())]:
+for mode, container in [
+    ("ZooKeeper", KafkaContainer(image)),
+    ("KRaft", KafkaContainer(image_with_version_8).with_kraft()),
+]:
     with container as kafka:
         settings = {"bootstrap.servers": kafka.get_bootstrap_server()}
         producer = Producer(settings)

@@ -34,7 +34,9 @@ def millis(seconds: float | None) -> int | None:
 
 def as_text(settings: Settings | None) -> dict[str, str]:
     items = (settings or {}).items()
-    return {key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in items}
+    return {
+        key: str(value).lower() if isinstance(value, bool) else str(value) for key, value in items
+    }
 
 
 def wait(future: Future[T]) -> T:
@@ -66,7 +68,9 @@ class Fault:
         for fault in self._cluster.request("status")["faults"]:
             if fault["fault"] == self._handle and fault["hits"] is not None:
                 return int(fault["hits"])
-        raise ClusterError("only intercepts and cut clients count hits, and only the last 100 are kept", "failed")
+        raise ClusterError(
+            "only intercepts and cut clients count hits, and only the last 100 are kept", "failed"
+        )
 
     def end(self) -> None:
         """Ends only this fault. A killed or stopped broker restarts, and a paused one resumes."""
@@ -80,12 +84,15 @@ class Fault:
 
 
 class KafkaCluster:
-    """Brokers in a process of their own, in memory. Times are seconds. Methods raise `ClusterError`.
+    """Brokers in a process of their own, in memory. Times are seconds. Methods raise
+    `ClusterError`.
 
-    The brokers have the ids 1 to `brokers`. `topics` maps names to numbers of partitions. `secured` demands TLS and
-    a login, and checks ACLs. `port` is the port of the first broker. Without it and without `listeners`, the system
-    chooses all ports. `schema_registry` adds a schema registry; a number is its port.
-    `properties` are broker settings with Kafka's names, and `args` further options of `milena broker`.
+    The brokers have the ids 1 to `brokers`. `topics` maps names to numbers of partitions. `secured`
+    demands TLS and a login, and checks ACLs. `port` is the port of the first broker. Without it and
+    without `listeners`, the system chooses all ports. `schema_registry` adds a schema registry; a
+    number is its port.
+    `properties` are broker settings with Kafka's names, and `args` further options of
+    `milena broker`.
     """
 
     def __init__(
@@ -137,7 +144,9 @@ class KafkaCluster:
     @property
     def _process(self) -> BrokerProcess:
         if not self._started:
-            raise ClusterError("the cluster does not run: use it in a `with` block, or call start()")
+            raise ClusterError(
+                "the cluster does not run: use it in a `with` block, or call start()"
+            )
         return self._started
 
     # For clients
@@ -162,10 +171,14 @@ class KafkaCluster:
         """The value for `schema.registry.url`."""
         if url := self._process.hello["schema_registry_url"]:
             return str(url)
-        raise ClusterError("the cluster has no schema registry: start it with schema_registry=True", "failed")
+        raise ClusterError(
+            "the cluster has no schema registry: start it with schema_registry=True", "failed"
+        )
 
     def librdkafka_config(self, *, admin: bool = False) -> dict[str, Any]:
-        """Returns all that confluent-kafka needs to connect. `admin` selects the super user of a secured cluster."""
+        """Returns all that confluent-kafka needs to connect. `admin` selects the super user of a
+        secured cluster.
+        """
         return dict(self._process.hello["admin" if admin else "client"]["librdkafka"])
 
     def kafka_python_config(self, *, admin: bool = False) -> dict[str, Any]:
@@ -203,16 +216,28 @@ class KafkaCluster:
         self.request("begin-test")
 
     def end_test(self) -> None:
-        """Ends the faults and scenarios that the test has started, and waits until the cluster has recovered."""
+        """Ends the faults and scenarios that the test has started, and waits until the cluster has
+        recovered.
+        """
         self.request("end-test")
 
     # Topics, records and groups
 
     def create_topic(
-        self, topic: str, partitions: int | None = None, replicas: int | None = None, settings: Settings | None = None
+        self,
+        topic: str,
+        partitions: int | None = None,
+        replicas: int | None = None,
+        settings: Settings | None = None,
     ) -> None:
         """Creates a topic, and waits until its partitions have leaders."""
-        self.request("create-topic", topic=topic, partitions=partitions, replicas=replicas, settings=as_text(settings))
+        self.request(
+            "create-topic",
+            topic=topic,
+            partitions=partitions,
+            replicas=replicas,
+            settings=as_text(settings),
+        )
 
     def delete_topic(self, topic: str) -> None:
         """Deletes a topic with its records. Its name can be used again at once."""
@@ -220,25 +245,38 @@ class KafkaCluster:
 
     def partitions(self, topic: str) -> list[Partition]:
         """Returns the partitions in the order of their ids."""
-        return [parse(Partition, partition) for partition in self.request("leaders", topic=topic)["partitions"]]
+        return [
+            parse(Partition, partition)
+            for partition in self.request("leaders", topic=topic)["partitions"]
+        ]
 
     def leader(self, topic: str, partition: int = 0) -> int:
         """Returns the leader, as soon as there is one. A killed broker does not count."""
         return self.wait_for_leader(topic, partition)
 
     def produce(self, topic: str, key: Data, value: Data) -> Position:
-        """Writes one record. It needs no connection, so faults of the clients' network do not hit it."""
+        """Writes one record. It needs no connection, so faults of the clients' network do not hit
+        it.
+        """
         return self.produce_records(topic, [NewRecord(value, key=key)])[0]
 
-    def produce_records(self, topic: str, records: Iterable[NewRecord | bytes | str]) -> list[Position]:
+    def produce_records(
+        self, topic: str, records: Iterable[NewRecord | bytes | str]
+    ) -> list[Position]:
         """Writes a list of records or plain values."""
         if isinstance(records, str | bytes | Mapping):
-            raise TypeError("produce_records takes a list: for one record, use produce(topic, key, value)")
-        response = self.request("produce", topic=topic, records=[record_fields(record) for record in records])
+            raise TypeError(
+                "produce_records takes a list: for one record, use produce(topic, key, value)"
+            )
+        response = self.request(
+            "produce", topic=topic, records=[record_fields(record) for record in records]
+        )
         return [parse(Position, position) for position in response["records"]]
 
     def records(self, topic: str, *, uncommitted: bool = False) -> list[Record]:
-        """Returns the records by partition and offset. `uncommitted` adds those of open and aborted transactions."""
+        """Returns the records by partition and offset. `uncommitted` adds those of open and aborted
+        transactions.
+        """
         return parse_records(self.request("records", topic=topic, uncommitted=uncommitted))
 
     def groups(self) -> list[str]:
@@ -251,33 +289,58 @@ class KafkaCluster:
 
     # Waits. The default of `timeout` is 30 s.
 
-    def wait_for_records(self, topic: str, count: int, *, timeout: float | None = None) -> list[Record]:
+    def wait_for_records(
+        self, topic: str, count: int, *, timeout: float | None = None
+    ) -> list[Record]:
         """Returns all committed records, when there are at least `count`."""
         __tracebackhide__ = True
         return wait(self._records(topic, count, timeout))
 
-    async def wait_for_records_async(self, topic: str, count: int, *, timeout: float | None = None) -> list[Record]:
+    async def wait_for_records_async(
+        self, topic: str, count: int, *, timeout: float | None = None
+    ) -> list[Record]:
         """Like `wait_for_records`, for asyncio."""
         return await wait_async(self._records(topic, count, timeout))
 
     def _records(self, topic: str, count: int, timeout: float | None) -> Future[list[Record]]:
-        return self._send("wait-for-records", parse_records, topic=topic, count=count, timeout_ms=millis(timeout))
+        return self._send(
+            "wait-for-records", parse_records, topic=topic, count=count, timeout_ms=millis(timeout)
+        )
 
     def wait_for_group(
-        self, group: str, *, members: int | None = None, caught_up: bool = False, timeout: float | None = None
+        self,
+        group: str,
+        *,
+        members: int | None = None,
+        caught_up: bool = False,
+        timeout: float | None = None,
     ) -> Group:
-        """Waits for a number of members, or for commits of all records. By default: for a stable group."""
+        """Waits for a number of members, or for commits of all records. By default: for a stable
+        group.
+        """
         __tracebackhide__ = True
         return wait(self._group(group, members, caught_up, timeout))
 
     async def wait_for_group_async(
-        self, group: str, *, members: int | None = None, caught_up: bool = False, timeout: float | None = None
+        self,
+        group: str,
+        *,
+        members: int | None = None,
+        caught_up: bool = False,
+        timeout: float | None = None,
     ) -> Group:
         """Like `wait_for_group`, for asyncio."""
         return await wait_async(self._group(group, members, caught_up, timeout))
 
-    def _group(self, group: str, members: int | None, caught_up: bool, timeout: float | None) -> Future[Group]:
-        fields = {"group": group, "members": members, "caught_up": caught_up, "timeout_ms": millis(timeout)}
+    def _group(
+        self, group: str, members: int | None, caught_up: bool, timeout: float | None
+    ) -> Future[Group]:
+        fields = {
+            "group": group,
+            "members": members,
+            "caught_up": caught_up,
+            "timeout_ms": millis(timeout),
+        }
         return self._send("wait-for-group", parse_group, **fields)
 
     def wait_for_leader(
@@ -306,10 +369,22 @@ class KafkaCluster:
         return await wait_async(self._leader(topic, partition, other_than, in_sync, timeout))
 
     def _leader(
-        self, topic: str, partition: int, other_than: int | None, in_sync: int | None, timeout: float | None
+        self,
+        topic: str,
+        partition: int,
+        other_than: int | None,
+        in_sync: int | None,
+        timeout: float | None,
     ) -> Future[int]:
-        fields = {"topic": topic, "partition": partition, "other_than": other_than, "in_sync": in_sync}
-        return self._send("wait-for-leader", itemgetter("leader"), **fields, timeout_ms=millis(timeout))
+        fields = {
+            "topic": topic,
+            "partition": partition,
+            "other_than": other_than,
+            "in_sync": in_sync,
+        }
+        return self._send(
+            "wait-for-leader", itemgetter("leader"), **fields, timeout_ms=millis(timeout)
+        )
 
     # Faults
 
@@ -333,7 +408,9 @@ class KafkaCluster:
         return self._fault("black-hole", broker=broker)
 
     def partition(self, a: int, b: int, *, one_way: bool = False) -> Fault:
-        """Blocks the network between two brokers. With `one_way`, only data from `a` to `b` is lost."""
+        """Blocks the network between two brokers. With `one_way`, only data from `a` to `b` is
+        lost.
+        """
         return self._fault("partition", a=a, b=b, one_way=one_way)
 
     def partition_clients(self, broker: int) -> Fault:
@@ -391,11 +468,23 @@ class KafkaCluster:
         """Changes the result of the selected requests of an API, such as `Produce`.
 
         `action` is `error=NAME`, `delay=MS`, `lose-request`, `lose-response`, `disconnect` or
-        `disconnect-after-handling`. `fraction` is between 0 and 1. `include_inter_broker` also selects requests between
-        brokers.
+        `disconnect-after-handling`. `fraction` is between 0 and 1. `include_inter_broker` also
+        selects requests between brokers.
         """
-        selection = {"client_id": client_id, "broker": broker, "topic": topic, "fraction": fraction, "times": times}
-        return self._fault("intercept", api=api, action=action, **selection, include_inter_broker=include_inter_broker)
+        selection = {
+            "client_id": client_id,
+            "broker": broker,
+            "topic": topic,
+            "fraction": fraction,
+            "times": times,
+        }
+        return self._fault(
+            "intercept",
+            api=api,
+            action=action,
+            **selection,
+            include_inter_broker=include_inter_broker,
+        )
 
     def restart(self, broker: int) -> None:
         """Starts a killed or stopped broker, with its data and its port."""
@@ -428,7 +517,9 @@ class KafkaCluster:
         hold: float | None = None,
         timeout: float | None = None,
     ) -> Future[PlayedScenario]:
-        """Like `play`, but returns at once. Keep a client at work until `done()`, and then call `result()`."""
+        """Like `play`, but returns at once. Keep a client at work until `done()`, and then call
+        `result()`.
+        """
         fields = {"scenario": scenario, "topic": topic, "seed": seed, "hold_ms": millis(hold)}
         return self._send("play", parse_played, **fields, timeout_ms=millis(timeout))
 
@@ -441,9 +532,11 @@ class KafkaCluster:
         hold: float | None = None,
         timeout: float | None = None,
     ) -> PlayedScenario:
-        """Waits for a client at work, plays a scenario against it, heals, and waits until it works again.
+        """Waits for a client at work, plays a scenario against it, heals, and waits until it works
+        again.
 
-        `hold` limits the fault, and `timeout` each wait (90 s). A scenario that meets no client raises an error.
+        `hold` limits the fault, and `timeout` each wait (90 s). A scenario that meets no client
+        raises an error.
         """
         __tracebackhide__ = True
         return wait(self.start_play(scenario, topic, seed=seed, hold=hold, timeout=timeout))
@@ -458,7 +551,9 @@ class KafkaCluster:
         timeout: float | None = None,
     ) -> PlayedScenario:
         """Like `play`, for asyncio."""
-        return await wait_async(self.start_play(scenario, topic, seed=seed, hold=hold, timeout=timeout))
+        return await wait_async(
+            self.start_play(scenario, topic, seed=seed, hold=hold, timeout=timeout)
+        )
 
     def report(
         self,
@@ -467,10 +562,16 @@ class KafkaCluster:
         exactly_once: bool = False,
         max_stall: float | None = None,
     ) -> Report:
-        """Returns the findings since the start. `expect_keys` maps a topic to the topic that its keys must reach.
+        """Returns the findings since the start. `expect_keys` maps a topic to the topic that its
+        keys must reach.
 
-        Records that were written twice fail only with `exactly_once`, and stalls only above `max_stall`.
+        Records that were written twice fail only with `exactly_once`, and stalls only above
+        `max_stall`.
         """
         pairs = [f"{source}:{sink}" for source, sink in (expect_keys or {}).items()]
-        fields = {"expect_keys": pairs, "exactly_once": exactly_once, "max_stall_ms": millis(max_stall)}
+        fields = {
+            "expect_keys": pairs,
+            "exactly_once": exactly_once,
+            "max_stall_ms": millis(max_stall),
+        }
         return parse_report(self.request("report", **fields))

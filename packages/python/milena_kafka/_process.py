@@ -41,7 +41,11 @@ def find_binary() -> str:
     name = "milena.exe" if os.name == "nt" else "milena"
     places = []
     with suppress(metadata.PackageNotFoundError):
-        places = [Path(file.locate()) for file in metadata.files("milena-kafka") or [] if file.name == name]
+        places = [
+            Path(file.locate())
+            for file in metadata.files("milena-kafka") or []
+            if file.name == name
+        ]
     # After `pip install --target`, the list of files has a wrong path.
     places.append(Path(__file__).parent.parent / "bin" / name)
     for place in places:
@@ -53,7 +57,9 @@ def find_binary() -> str:
 
 
 def in_thread(work: Callable[..., object], *arguments: object) -> threading.Thread:
-    thread = threading.Thread(target=work, args=arguments, name=f"milena{work.__name__}", daemon=True)
+    thread = threading.Thread(
+        target=work, args=arguments, name=f"milena{work.__name__}", daemon=True
+    )
     thread.start()
     return thread
 
@@ -76,7 +82,9 @@ class BrokerProcess:
         command = [self._binary, "broker", "--stdio", "--memory", *arguments]
         try:
             # In its own session, the cluster survives Ctrl-C in a debugger or a notebook.
-            self._child = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
+            self._child = subprocess.Popen(
+                command, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True
+            )
         except OSError as error:
             raise ClusterError(f"cannot run {self._binary}: {error}") from None
         self.pid = self._child.pid
@@ -131,7 +139,9 @@ class BrokerProcess:
 
         def cancel(_: Future[T]) -> None:
             if result.cancelled():
-                self._write(json.dumps({"id": next(self._ids), "command": "cancel", "request": request}))
+                self._write(
+                    json.dumps({"id": next(self._ids), "command": "cancel", "request": request})
+                )
 
         # The caller's callbacks must not run in the thread that reads the responses.
         response.add_done_callback(lambda _: in_thread(_complete))
@@ -175,7 +185,9 @@ class BrokerProcess:
         self._child.kill()
 
     def _watch(self) -> None:
-        """A frozen process cannot time its waits out. Counting, unlike a clock, stands still at a breakpoint."""
+        """A frozen process cannot time its waits out. Counting, unlike a clock, stands still at a
+        breakpoint.
+        """
         while not self._has_ended.wait(1):
             self._silent_seconds = silent = self._silent_seconds + 1 if self._pending else 0
             if silent >= SILENCE_LIMIT:

@@ -106,7 +106,9 @@ class Finding:
 
 @dataclass(frozen=True)
 class Report:
-    """What each client has lost, doubled or waited for. `details` is the whole report of the control protocol."""
+    """What each client has lost, doubled or waited for. `details` is the whole report of the
+    control protocol.
+    """
 
     is_clean: bool
     verdict: str
@@ -128,7 +130,11 @@ def parse(kind: type[T], source: Json, **converted: object) -> T:
 
 
 def encode(data: Data) -> str | None:
-    return None if data is None else base64.b64encode(data.encode() if isinstance(data, str) else data).decode()
+    return (
+        None
+        if data is None
+        else base64.b64encode(data.encode() if isinstance(data, str) else data).decode()
+    )
 
 
 def decode(text: str | None) -> bytes | None:
@@ -163,13 +169,20 @@ def parse_records(response: Json) -> list[Record]:
 
 def parse_group(response: Json) -> Group:
     group = response["group"]
-    members = [parse(GroupMember, one, partitions=list(map(tuple, one["partitions"]))) for one in group["members"]]
-    return parse(Group, group, members=members, offsets=[parse(GroupOffset, one) for one in group["offsets"]])
+    members = [
+        parse(GroupMember, one, partitions=list(map(tuple, one["partitions"])))
+        for one in group["members"]
+    ]
+    return parse(
+        Group, group, members=members, offsets=[parse(GroupOffset, one) for one in group["offsets"]]
+    )
 
 
 def parse_played(response: Json) -> PlayedScenario:
     if response["not_tested"]:
-        raise ClusterError(f"{response['scenario']} was not tested: {response['not_tested']}", "not-tested")
+        raise ClusterError(
+            f"{response['scenario']} was not tested: {response['not_tested']}", "not-tested"
+        )
     return parse(PlayedScenario, response)
 
 

@@ -43,9 +43,14 @@ def marked_options(test: pytest.Item) -> dict[str, Any]:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    used = {"kafka", "kafka_factory", "kafka_session"}.intersection(getattr(item, "fixturenames", ()))
+    used = {"kafka", "kafka_factory", "kafka_session"}.intersection(
+        getattr(item, "fixturenames", ())
+    )
     if used == {"kafka_session"} and marked_options(item):
-        pytest.fail("@pytest.mark.kafka cannot change kafka_session: override kafka_session_options", pytrace=False)
+        pytest.fail(
+            "@pytest.mark.kafka cannot change kafka_session: override kafka_session_options",
+            pytrace=False,
+        )
 
 
 @pytest.fixture
@@ -57,14 +62,17 @@ def kafka(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
 
 @pytest.fixture(autouse=True)
 def _end_kafka_faults(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Ends the faults of a test on each cluster that outlives it, including those in the user's own fixtures.
+    """Ends the faults of a test on each cluster that outlives it, including those in the user's own
+    fixtures.
 
-    pytest sets this up after all fixtures with a wider scope, so their faults stay. It tears this down after the
-    fixtures of the test, so the test's own clusters are gone by then, and no time is spent on their recovery.
+    pytest sets this up after all fixtures with a wider scope, so their faults stay. It tears this
+    down after the fixtures of the test, so the test's own clusters are gone by then, and no time is
+    spent on their recovery.
     """
     earlier, alive = _process.running.copy(), set()
     for process in earlier:
-        # A cluster that has died has failed a test already, and must not fail those that do not use it.
+        # A cluster that has died has failed a test already, and must not fail those that do not use
+        # it.
         with suppress(_process.ClusterError):
             wait(process.send("begin-test", {}, dict))
             alive.add(process)
@@ -75,7 +83,9 @@ def _end_kafka_faults(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    """Also ends the faults before the user's fixtures are torn down, because those may need a working cluster."""
+    """Also ends the faults before the user's fixtures are torn down, because those may need a
+    working cluster.
+    """
     if shared := item.stash.get(SHARED, None):
         item.addfinalizer(lambda: end_tests(shared & _process.running))
 
@@ -105,7 +115,9 @@ def kafka_session(kafka_session_options: dict[str, Any]) -> Iterator[KafkaCluste
 
 @pytest.fixture
 def kafka_factory(request: pytest.FixtureRequest) -> Iterator[Callable[..., KafkaCluster]]:
-    """A function that starts a cluster. Its options override those of the marker. The clusters end with the test."""
+    """A function that starts a cluster. Its options override those of the marker. The clusters end
+    with the test.
+    """
     marked = marked_options(request.node)
     with ExitStack() as clusters:
         yield lambda **options: clusters.enter_context(KafkaCluster(**{**marked, **options}))

@@ -30,18 +30,25 @@ def test_confluent_kafka_in_a_scenario(kafka: KafkaCluster, acks: str, verdicts:
 @pytest.mark.kafka(secured=True)
 def test_aiokafka_survives_its_leader(kafka: KafkaCluster) -> None:
     async def main() -> None:
-        async with AIOKafkaProducer(**kafka.kafka_python_config(), enable_idempotence=True) as producer:
+        async with AIOKafkaProducer(
+            **kafka.kafka_python_config(), enable_idempotence=True
+        ) as producer:
             await producer.send_and_wait("orders", b"before")
             kafka.kill(kafka.leader("orders"))
             await producer.send_and_wait("orders", b"after")
-        assert [order.value for order in await kafka.wait_for_records_async("orders", 2)] == [b"before", b"after"]
+        assert [order.value for order in await kafka.wait_for_records_async("orders", 2)] == [
+            b"before",
+            b"after",
+        ]
 
     asyncio.run(main())
 
 
 def test_aiokafka_in_a_scenario(kafka: KafkaCluster) -> None:
     async def main() -> None:
-        async with AIOKafkaProducer(**kafka.kafka_python_config(), enable_idempotence=True) as producer:
+        async with AIOKafkaProducer(
+            **kafka.kafka_python_config(), enable_idempotence=True
+        ) as producer:
             play = asyncio.create_task(kafka.play_async("lost-acknowledgements", "orders"))
             while not play.done():
                 await producer.send_and_wait("orders", b"3 apples")

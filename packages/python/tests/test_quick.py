@@ -40,7 +40,10 @@ def test_order_survives_its_leader(kafka: KafkaCluster) -> None:
         producer.produce("orders", b"after")
         assert producer.flush(120) == 0
         assert kafka.wait_for_leader("orders", 0, other_than=leader) != leader
-        assert [order.value for order in kafka.wait_for_records("orders", 2)] == [b"before", b"after"]
+        assert [order.value for order in kafka.wait_for_records("orders", 2)] == [
+            b"before",
+            b"after",
+        ]
     kafka.wait_for_leader("orders", 0, in_sync=3, timeout=120)
     kafka.report().assert_clean()
 
@@ -55,7 +58,10 @@ def test_group_on_a_secured_cluster(kafka: KafkaCluster) -> None:
     assert [message.value() for message in consumer.consume(1, 120)] == [b"a"]
     consumer.commit(asynchronous=False)
     group = kafka.wait_for_group("billing", members=1, caught_up=True)
-    assert (group.members[0].client_id, group.members[0].partitions) == ("billing-1", [("orders", 0)])
+    assert (group.members[0].client_id, group.members[0].partitions) == (
+        "billing-1",
+        [("orders", 0)],
+    )
     assert kafka.group("billing").offsets[0].committed == 1
     assert kafka.groups() == ["billing"]
     assert kafka.expire_client("billing-1") == 1
@@ -68,7 +74,9 @@ def test_records_keep_all_their_parts(kafka_factory: Callable[..., KafkaCluster]
     record = NewRecord(b"\0\xff", key="é", headers={"a": "1", "b": None}, partition=1, timestamp=7)
     assert kafka.produce_records("bytes", [record]) == [Position(1, 0)]
     expected = [Record(1, 0, 7, "é".encode(), b"\0\xff", [("a", b"1"), ("b", None)])]
-    assert kafka.wait_for_records("bytes", 1) == kafka.records("bytes", uncommitted=True) == expected
+    assert (
+        kafka.wait_for_records("bytes", 1) == kafka.records("bytes", uncommitted=True) == expected
+    )
     assert [partition.isr for partition in kafka.partitions("bytes")] == [[1], [1]]
 
 
@@ -82,14 +90,24 @@ def test_each_fault_reaches_the_cluster(kafka: KafkaCluster) -> None:
         "include_inter_broker": True,
     }
     cases: list[Any] = [
-        ("partition", (2, 3), {"one_way": True}, {"command": "partition", "a": 2, "b": 3, "one_way": True}),
+        (
+            "partition",
+            (2, 3),
+            {"one_way": True},
+            {"command": "partition", "a": 2, "b": 3, "one_way": True},
+        ),
         ("partition_clients", (2,), {}, {"command": "partition-clients", "broker": 2}),
         ("delay", (2, 0.01), {}, {"command": "delay", "broker": 2, "ms": 10}),
         ("throttle", (2, 9999), {}, {"command": "throttle", "broker": 2, "bytes_per_second": 9999}),
         ("slow_disk", (2, 0.01), {}, {"command": "slow-disk", "broker": 2, "ms": 10}),
         ("clock_skew", (2, -1), {}, {"command": "clock-skew", "broker": 2, "ms": -1000}),
         ("cut_client", ("c",), {}, {"command": "cut-client", "client_id": "c"}),
-        ("intercept", ("Produce", "disconnect"), selection, {"api": "Produce", "action": "disconnect", **selection}),
+        (
+            "intercept",
+            ("Produce", "disconnect"),
+            selection,
+            {"api": "Produce", "action": "disconnect", **selection},
+        ),
         ("stop_broker", (2,), {}, {"command": "stop", "broker": 2}),
         ("pause", (2,), {}, {"command": "pause", "broker": 2}),
         ("black_hole", (2,), {}, {"command": "black-hole", "broker": 2}),
@@ -98,7 +116,10 @@ def test_each_fault_reaches_the_cluster(kafka: KafkaCluster) -> None:
     ]
     for method, arguments, options, expected in cases:
         with getattr(kafka, method)(*arguments, **options):
-            assert kafka.request("status")["faults"][-1].items() >= {**expected, "ended_at": None}.items()
+            assert (
+                kafka.request("status")["faults"][-1].items()
+                >= {**expected, "ended_at": None}.items()
+            )
     kafka.kill(3)
     kafka.restart(3)
     kafka.pause(3)
@@ -110,8 +131,13 @@ def test_each_fault_reaches_the_cluster(kafka: KafkaCluster) -> None:
 
 def test_schema_registry_and_its_faults(kafka_factory: Callable[..., KafkaCluster]) -> None:
     kafka = kafka_factory(brokers=1, schema_registry=True)
-    url, http = f"{kafka.schema_registry_url}/subjects/orders-value/versions", build_opener(ProxyHandler({}))
-    http.open(Request(url, rb'{"schema": "\"string\""}', {"Content-Type": "application/json"})).close()
+    url, http = (
+        f"{kafka.schema_registry_url}/subjects/orders-value/versions",
+        build_opener(ProxyHandler({})),
+    )
+    http.open(
+        Request(url, rb'{"schema": "\"string\""}', {"Content-Type": "application/json"})
+    ).close()
     with kafka.black_hole_schema_registry(), pytest.raises(OSError, match="timed out"):
         http.open(url, timeout=0.2)
     with kafka.delay_schema_registry(600), pytest.raises(OSError, match="timed out"):
@@ -172,7 +198,11 @@ def test_death_fails_waits_and_stop() -> None:
 @unix_only
 @pytest.mark.parametrize(
     ("fake", "cause"),
-    [("other-version", "has version 0.0.1"), ("other-program", "wrote b'Usage"), ("missing", "cannot run")],
+    [
+        ("other-version", "has version 0.0.1"),
+        ("other-program", "wrote b'Usage"),
+        ("missing", "cannot run"),
+    ],
 )
 def test_wrong_command_is_refused(fake: str, cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("MILENA_BIN", str(Path(os.environ["FAKES"], fake)))
@@ -199,7 +229,9 @@ def test_failed_test_shows_the_log(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(tests)
     result = pytester.runpytest_inprocess()
     result.assert_outcomes(failed=2, errors=1)
-    result.stdout.fnmatch_lines(["*cannot change kafka_session*", "*The end of the brokers' log*", "*is ready*"])
+    result.stdout.fnmatch_lines(
+        ["*cannot change kafka_session*", "*The end of the brokers' log*", "*is ready*"]
+    )
 
 
 def test_shared_cluster_has_options_and_forgets_faults(pytester: pytest.Pytester) -> None:

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Creates the files in this folder with OpenSSL 3.0 and the keytool of Java 17. The keys protect nothing.
+# Creates the files in this folder with OpenSSL 3.0 and the keytool of Java 17. The keys protect
+# nothing.
 set -eu
 cd "$(dirname "$0")"
 rm -f ./*.jks ./*.p12

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Creates unusual certificates and stores with OpenSSL 3.0 and the keytool of Java 17, in this folder or in the given one.
-# A certificate's file also has its intermediate CAs, and cas.pem has all roots. The keys protect nothing.
+# Creates unusual certificates and stores with OpenSSL 3.0 and the keytool of Java 17, in this
+# folder or in the given one. A certificate's file also has its intermediate CAs, and cas.pem has
+# all roots. The keys protect nothing.
 set -eu
 cd "${1:-$(dirname "$0")}"
 rm -f ./*.p12 cas.pem
@@ -16,7 +17,8 @@ root() {
     cat "ca/$1.pem" >>cas.pem
     : >"ca/$1.chain"
 }
-# name, key, CN, issuer, extensions, more options. Without extensions, the certificate has version 1.
+# name, key, CN, issuer, extensions, more options. Without extensions, the certificate has version
+# 1.
 issue() {
     echo "$5" | tr '+' '\n' >ca/extensions
     openssl req -new -key "$2.key" -subj "/CN=$3" |
@@ -75,8 +77,9 @@ issue of-ed448-ca p256 leaf ed448-ca $HOST
 issue rsa-1024 ca/rsa-1024 leaf root $HOST
 issue secp256k1 ca/secp256k1 leaf root $HOST
 
-# Certificates that strict parsers refuse: the serial number is negative, zero or too long, and an extension has a UUID as its OID.
-# The file has three of them, and then their root, which is not in cas.pem.
+# Certificates that strict parsers refuse: the serial number is negative, zero or too long, and an
+# extension has a UUID as its OID. The file has three of them, and then their root, which is not in
+# cas.pem.
 odd() { openssl req -x509 -days 36500 -key p256.key -multivalue-rdn -addext 2.25.329800735698586629295641978511506172918=ASN1:NULL "$@"; }
 odd -subj "/CN=odd_ca+O=a*b" -set_serial 0 -out ca/odd.pem
 for serial in -5 0 0x7f0102030405060708090a0b0c0d0e0f101112131415161718; do
