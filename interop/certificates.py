@@ -122,7 +122,7 @@ class Broker:
     def __init__(self, name):
         self.log = Path(f"{name}.log")
         self.plain, self.controller, *ports = free_ports(2 + len(LISTENERS))
-        self.ports = dict(zip(LISTENERS, ports))
+        self.ports = dict(zip(LISTENERS, ports, strict=True))
         self.listeners = {"PLAINTEXT": self.plain} | {f"L{port}": port for port in ports}
         self.settings = {
             "listeners": ",".join(
@@ -287,9 +287,10 @@ def try_certificates(bench):
         found = "".join("+" if status == "ok" else "-" for status, _ in results)
         failures += found != expected
         print(
-            f"{certificate:30} {client_auth:12} {own or '':20} {version}  {found}{'' if found == expected else ' UNEXPECTED'}"
+            f"{certificate:30} {client_auth:12} {own or '':20} {version}  "
+            f"{found}{'' if found == expected else ' UNEXPECTED'}"
         )
-        for pair, (status, error) in zip(PAIRS, results):
+        for pair, (status, error) in zip(PAIRS, results, strict=True):
             if status != "ok" and (found != expected or pair == ("Milena", "Kafka")):
                 print(f"    {' to '.join(pair)}: {error}")
     return failures
@@ -330,7 +331,8 @@ def try_principal(bench):
     allow(principal)
     after = [write(*pair) for pair in PAIRS]
     print(
-        f"with an ACL for `User:CN=build #1`: {before}\nwith an ACL for `{principal}` from the log: {after}"
+        f"with an ACL for `User:CN=build #1`: {before}\n"
+        f"with an ACL for `{principal}` from the log: {after}"
     )
     return before != ["failed"] * 4 or after != ["ok"] * 4
 
@@ -369,8 +371,10 @@ def try_key_updates(bench, key_limit, count):
         is_expected = numbers == list(range(count)) and not errors
         failures += not is_expected
         print(
-            f"key limit {key_limit}, {client} to {name} and back: {len(set(numbers))} of {count} records,",
-            f"{len(numbers) - len(set(numbers))} twice, {producer_reconnects} reconnects of the producer and {consumer_reconnects} of the",
+            f"key limit {key_limit}, {client} to {name} and back: "
+            f"{len(set(numbers))} of {count} records,",
+            f"{len(numbers) - len(set(numbers))} twice, "
+            f"{producer_reconnects} reconnects of the producer and {consumer_reconnects} of the",
             f"consumer{'' if is_expected else f' UNEXPECTED {errors}'}",
         )
     return failures

@@ -150,13 +150,15 @@ def main():
                 )
                 if cluster.poll() is not None:
                     sys.exit(
-                        f"the cluster has ended by itself with {cluster.returncode}, before restart {restart + 1}"
+                        f"the cluster has ended by itself with {cluster.returncode}, "
+                        f"before restart {restart + 1}"
                     )
                 cluster.send_signal(stop_signal)
-                numbers.send_until(lambda: cluster.poll() is not None)
+                numbers.send_until(lambda cluster=cluster: cluster.poll() is not None)
                 if cluster.returncode != expected_code:
                     sys.exit(
-                        f"after {stop_signal.name}, the cluster has ended with {cluster.returncode} instead of {expected_code}"
+                        f"after {stop_signal.name}, the cluster has ended with "
+                        f"{cluster.returncode} instead of {expected_code}"
                     )
                 cluster = start()
                 numbers.catch_up()
@@ -166,7 +168,8 @@ def main():
             cluster.kill()
             cluster.wait()
     print(
-        f"{args.restarts} restarts: {numbers.sent} records sent, {numbers.acknowledged} acknowledged, {len(stored)} stored"
+        f"{args.restarts} restarts: {numbers.sent} records sent, "
+        f"{numbers.acknowledged} acknowledged, {len(stored)} stored"
     )
     if numbers.errors or sorted(stored) != list(range(numbers.sent)):
         sys.exit(f"records were lost or repeated; errors: {dict(numbers.errors)}")

@@ -50,7 +50,8 @@ def cluster(milena, data, port):
             yield settings | {"log_level": 0, "socket.timeout.ms": 300_000}
             if process.poll() is not None:
                 sys.exit(
-                    f"the cluster has ended by itself with {process.returncode}, so it was not killed"
+                    f"the cluster has ended by itself with {process.returncode}, "
+                    "so it was not killed"
                 )
         finally:
             process.kill()
@@ -77,7 +78,8 @@ def fill(settings, topic, partitions):
         producer.flush(TIMEOUT)
     if (acknowledged := sum(error is None for error in results)) != partitions:
         sys.exit(
-            f"only {acknowledged} of {partitions} records were acknowledged: {set(map(str, results))}"
+            f"only {acknowledged} of {partitions} records were acknowledged: "
+            f"{set(map(str, results))}"
         )
 
 
@@ -133,7 +135,8 @@ def main():
             admin = AdminClient(settings)
             kept = sum(committed_offsets(admin, group) == [1] for group in groups)
     print(
-        f"after kill -9: {len(records)} records in {args.partitions} partitions, and the offsets of {kept} of {args.groups} groups"
+        f"after kill -9: {len(records)} records in {args.partitions} partitions, "
+        f"and the offsets of {kept} of {args.groups} groups"
     )
     sys.exit(sorted(map(int, records)) != list(range(args.partitions)) or kept != args.groups)
 

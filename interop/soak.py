@@ -102,7 +102,7 @@ class Soak:
         bootstrap = self.start(
             "cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}"
         ).stdout.readline()
-        self.addresses = dict(zip(BROKERS, bootstrap.strip().split(",")))
+        self.addresses = dict(zip(BROKERS, bootstrap.strip().split(","), strict=True))
         for topic, cleanup in TOPICS.items():
             self.run(f"topics create -t {topic} -p {PARTITIONS} -r 3 -c segment.ms=60000 {cleanup}")
         self.run("topics create -t probe -p 3 -r 1 -c min.insync.replicas=1")
@@ -148,7 +148,7 @@ class Soak:
                     print(lines, end="", file=producer.stdin, flush=True)
             self.sent += self.records_per_tick
             time.sleep(TICK_SECONDS)
-        for topic, producer in zip(TOPICS, producers):
+        for topic, producer in zip(TOPICS, producers, strict=True):
             producer.communicate(timeout=180)
             if producer.returncode != 0:
                 self.problems.append(f"produce-{topic} failed")
@@ -173,7 +173,9 @@ class Soak:
                 template, targets = self.random.choice(FAULTS), self.random.sample(BROKERS, 2)
                 fault, seconds = template.format(*targets), self.random.randint(2, 15)
                 faulty = [
-                    broker for place, broker in zip(["{0}", "{1}"], targets) if place in template
+                    broker
+                    for place, broker in zip(["{0}", "{1}"], targets, strict=True)
+                    if place in template
                 ]
                 print(time.strftime("%H:%M:%S", time.gmtime()), fault, f"for {seconds} s", file=log)
                 if (
@@ -201,7 +203,10 @@ class Soak:
         """Writes a record to the partition that only this broker has. It needs no producer id, so
         it depends on no other broker.
         """
-        produce = f"-b {self.addresses[broker]} produce -t probe -p {self.probe_partitions[broker]} -X enable.idempotence=false"
+        produce = (
+            f"-b {self.addresses[broker]} produce -t probe -p {self.probe_partitions[broker]} "
+            "-X enable.idempotence=false"
+        )
         self.probes += 1
         try:
             with open("probe.log", "a") as log:
@@ -248,7 +253,7 @@ class Soak:
                 self.problems.append(f"{name} ended early")
 
     def check_records(self, name, arguments, deadline):
-        """Repeats a failed check until the deadline, because a consumer may still be catching up."""
+        """Repeats a failed check until the deadline, because a consumer may still lag."""
         command = [INTEROP, "check-records", f"--sent={self.sent}", f"--keys={KEYS}", *arguments]
         while (
             result := subprocess.run(command, capture_output=True, text=True)
@@ -288,7 +293,8 @@ class Soak:
                 for column in range(3)
             )
             print(
-                f"{name:24} memory {memory} KiB, files {files}, threads {threads}; {samples[-1][3]} s of CPU in all"
+                f"{name:24} memory {memory} KiB, files {files}, threads {threads}; "
+                f"{samples[-1][3]} s of CPU in all"
             )
 
     def stop(self):

@@ -3,9 +3,12 @@
 cluster.
 
     interop/suites.py target/release/milena kafka-python
-    interop/suites.py target/release/milena franz-go           # needs Go
-    interop/suites.py target/release/milena librdkafka         # needs npm, make, compilers for C and C++, zstd's headers, Java and Maven
-    interop/suites.py target/release/milena librdkafka 0113    # only the tests whose names contain this text
+    interop/suites.py target/release/milena franz-go
+    interop/suites.py target/release/milena librdkafka
+    interop/suites.py target/release/milena librdkafka 0113    # only tests with this in their names
+
+franz-go needs Go. librdkafka needs npm, make, compilers for C and C++, zstd's headers, Java and
+Maven.
 
 docs/dev/test-suites.md explains the settings, and has the steps for the suites that are run by
 hand.
@@ -84,7 +87,7 @@ class ExternalService:
 
 @contextlib.contextmanager
 def cluster(milena, brokers=3, settings=None):
-    """Yields the bootstrap servers of a new cluster, which ends when its standard input is closed."""
+    """Yields the bootstrap servers of a new cluster, which ends when its input is closed."""
     command = [milena, "broker", "--stdio", "--memory", "--brokers", str(brokers)]
     command += [f"-X{name}={value}" for name, value in (SETTINGS | (settings or {})).items()]
     with subprocess.Popen(
@@ -123,7 +126,8 @@ def kafka_python(milena, selection):
     folder = install(
         "kafka-python-3.0.13",
         """python3 -m venv venv
-        venv/bin/pip install --quiet pytest pytest-mock pytest-timeout lz4 python-snappy zstandard xxhash crc32c
+        venv/bin/pip install --quiet pytest pytest-mock pytest-timeout \
+            lz4 python-snappy zstandard xxhash crc32c
         venv/bin/pip download --quiet --no-deps --no-binary kafka-python kafka-python==3.0.13
         tar --strip-components=1 -xf *.tar.gz
         touch test/__init__.py""",
@@ -184,11 +188,13 @@ def franz_go(milena, selection):
 def librdkafka(milena, selection):
     folder = install(
         "librdkafka-2.16.0",
-        """tar --strip-components=3 -xf "$(npm pack --silent @confluentinc/kafka-javascript@1.11.1)" package/deps/librdkafka
+        """archive=$(npm pack --silent @confluentinc/kafka-javascript@1.11.1)
+        tar --strip-components=3 -xf "$archive" package/deps/librdkafka
         ./configure --enable-zstd --disable-optimization --disable-debug-symbols
         make -j2 libs
         make -j2 -C tests test-runner
-        mvn -q -B -f "$REPOSITORY/interop/pom.xml" -Dkafka.version=4.4.0 dependency:copy-dependencies -DoutputDirectory="$PWD/jars"
+        mvn -q -B -f "$REPOSITORY/interop/pom.xml" -Dkafka.version=4.4.0 \
+            dependency:copy-dependencies -DoutputDirectory="$PWD/jars"
         mkdir -p bin logs""",
     )
     for script, tool in [
@@ -217,13 +223,14 @@ def librdkafka(milena, selection):
     for index in repeated:
         results[index] = run_librdkafka_test(milena, folder, tests[index])
     print(
-        f"{len(repeated)} flaky tests repeated, {results.count('FAILED AS ON KAFKA')} failed as on Kafka",
+        f"{len(repeated)} flaky tests repeated, "
+        f"{results.count('FAILED AS ON KAFKA')} failed as on Kafka",
         end=", ",
     )
     return report(
         results.count("PASSED"),
         results.count("SKIPPED"),
-        [test for test, result in zip(tests, results) if result == "FAILED"],
+        [test for test, result in zip(tests, results, strict=True) if result == "FAILED"],
     )
 
 

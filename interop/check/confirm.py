@@ -84,7 +84,8 @@ def confirm(bootstrap, service, fault):
     _, end = consumer.get_watermark_offsets(TopicPartition("invoices", 0))
     ids = {json.loads(record.value())["id"] for record in consumer.consume(end)}
     print(
-        f"{service.name}: {len(lines) - len(ids)} of {len(lines)} committed orders have no invoice ({fault})",
+        f"{service.name}: {len(lines) - len(ids)} of {len(lines)} committed orders have no "
+        f"invoice ({fault})",
         flush=True,
     )
     for deleted in admin.delete_topics(["orders", "invoices"]).values():

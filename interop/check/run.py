@@ -583,7 +583,8 @@ def check(service, args, servers):
         is_right = codes.count(1) >= 4
     seconds = time.monotonic() - started_at
     print(
-        f"{service.name:30} exit {code} {'' if is_right else 'WRONG':5} {seconds:4.0f} s  {', '.join(results)}",
+        f"{service.name:30} exit {code} {'' if is_right else 'WRONG':5} {seconds:4.0f} s  "
+        f"{', '.join(results)}",
         flush=True,
     )
     return is_right
@@ -600,7 +601,8 @@ def print_findings(directory, services):
     for fault, times in seconds.items():
         others = set().union(*(names for other, names in found.items() if other != fault))
         print(
-            f"{fault:26} finds {len(found[fault]):2}, {len(found[fault] - others):2} of them alone; a pass takes {statistics.median(times):3.0f} s"
+            f"{fault:26} finds {len(found[fault]):2}, {len(found[fault] - others):2} of them "
+            f"alone; a pass takes {statistics.median(times):3.0f} s"
         )
     print(f"{len(set().union(*found.values()))} of {len(services)} faulty services were found")
 

@@ -16,6 +16,7 @@ import subprocess
 import tempfile
 import threading
 import time
+from typing import ClassVar
 
 REDIS_DATABASES = 1000
 
@@ -27,7 +28,7 @@ class PaymentApi(http.server.BaseHTTPRequestHandler):
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
-    accounts = collections.defaultdict(dict)
+    accounts: ClassVar = collections.defaultdict(dict)
 
     def do_POST(self):
         order = json.loads(self.rfile.read(int(self.headers["content-length"])))

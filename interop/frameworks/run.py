@@ -43,9 +43,8 @@ def run(milena, name, stack):
     )
 
     def start(command, log, **options):
-        process = stack.enter_context(
-            subprocess.Popen(command, stderr=stack.enter_context(open(work / log, "w")), **options)
-        )
+        with open(work / log, "w") as file:
+            process = stack.enter_context(subprocess.Popen(command, stderr=file, **options))
         stack.callback(process.kill)
         return process
 
@@ -112,7 +111,8 @@ def run(milena, name, stack):
         ):
             time.sleep(0.5)
         assert seen == expected, (
-            f"{name}: {(expected - seen).total()} missing, {(seen - expected).total()} too many; logs in {work}"
+            f"{name}: {(expected - seen).total()} missing, {(seen - expected).total()} too many; "
+            f"logs in {work}"
         )
 
     feed(0, 1000)
@@ -135,7 +135,8 @@ def run(milena, name, stack):
         check(lambda: (work / "out.txt").read_text().split(), COUNT)
     aborted = len(call("records", topic="out", uncommitted=True)["records"]) - COUNT
     print(
-        f"{name}: passed, with {COUNT} committed and {aborted} aborted records; broker {victim} was killed",
+        f"{name}: passed, with {COUNT} committed and {aborted} aborted records; "
+        f"broker {victim} was killed",
         flush=True,
     )
 

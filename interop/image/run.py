@@ -107,7 +107,8 @@ def assert_serves(name, connection):
     assert (
         shell(
             name,
-            f"kafka-console-consumer {connection} --topic orders --partition 0 --offset 0 --max-messages 1",
+            f"kafka-console-consumer {connection} --topic orders --partition 0 --offset 0 "
+            "--max-messages 1",
         )
         == "created\n"
     )
@@ -184,7 +185,8 @@ def image():
                 assert (
                     shell(
                         name,
-                        f"echo {len(expected.split())} | milena produce t >/dev/null; milena consume t -e",
+                        f"echo {len(expected.split())} | milena produce t >/dev/null; "
+                        "milena consume t -e",
                     )
                     == expected
                 )
@@ -225,7 +227,8 @@ def image():
         assert exit_code(name) == 2
     alone, with_all = seconds_until_ready(), seconds_until_ready(variables)
     print(
-        f"ready after {alone:.2f} s, and with three brokers, the registry and the console after {with_all:.2f} s"
+        f"ready after {alone:.2f} s, and with three brokers, "
+        f"the registry and the console after {with_all:.2f} s"
     )
 
 
@@ -247,11 +250,17 @@ def scripts():
         assert_serves(name, "--bootstrap-server localhost:9092")
 
     # Rust with Confluent's image starts the broker first, and changes its addresses afterwards.
-    start = f"{zookeeper} . /etc/confluent/docker/bash-config && /etc/confluent/docker/configure && /etc/confluent/docker/launch"
+    start = (
+        f"{zookeeper} . /etc/confluent/docker/bash-config && /etc/confluent/docker/configure "
+        "&& /etc/confluent/docker/launch"
+    )
     with container(
         variables, command=["/bin/bash", "-c", start], ready="Creating new log file"
     ) as name:
-        change = f"--entity-type brokers --entity-name 1 --add-config 'advertised.listeners=[{addresses}]'"
+        change = (
+            "--entity-type brokers --entity-name 1 --add-config "
+            f"'advertised.listeners=[{addresses}]'"
+        )
         shell(name, f"kafka-configs --alter --bootstrap-server 0.0.0.0:9092 {change}")
         wait_until(
             "the restart", lambda: "Checking need to trigger auto leader balancing" in logs(name)
@@ -266,11 +275,17 @@ def scripts():
             "Transitioning from RECOVERY to RUNNING",
         ),
         (
-            f"echo '' >/etc/confluent/docker/ensure; {zookeeper} KAFKA_ADVERTISED_LISTENERS={addresses} exec /etc/confluent/docker/run",
+            (
+                f"echo '' >/etc/confluent/docker/ensure; {zookeeper} "
+                f"KAFKA_ADVERTISED_LISTENERS={addresses} exec /etc/confluent/docker/run"
+            ),
             "[KafkaServer id=1] started",
         ),
     ]:
-        start = 'printf "%s" "$0" >/opt/kafka/start.sh; chmod 755 /opt/kafka/start.sh; /opt/kafka/start.sh'
+        start = (
+            'printf "%s" "$0" >/opt/kafka/start.sh; chmod 755 /opt/kafka/start.sh; '
+            "/opt/kafka/start.sh"
+        )
         with container(variables, command=["bash", "-c", start, script], ready=ready) as name:
             assert_advertises(name)
 
@@ -308,7 +323,8 @@ def scripts():
     with container(variables, [f"--volume={KEYS}:/etc/kafka/secrets:ro"]) as name:
         shell(
             name,
-            "printf 'security.protocol=SSL\\nssl.truststore.type=PEM\\nssl.truststore.location=/etc/kafka/secrets/broker.pem' >tls",
+            "printf 'security.protocol=SSL\\nssl.truststore.type=PEM\\n"
+            "ssl.truststore.location=/etc/kafka/secrets/broker.pem' >tls",
         )
         assert_serves(name, "--bootstrap-server localhost:9093 --command-config tls")
 

@@ -56,8 +56,12 @@ STRICTER = {
     "too large for an int": "an int with more than 32 bits",
     "more values than its size": "far more values than it has bytes",
     "more than one match": "more than one branch matches",
-    r"has \S+ \(.*\), which the reader's \S+ \(": "a change of a decimal's scale or of a timestamp's unit",
-    r"has (string, which the reader's bytes \(|bytes \(.*\), which the reader's string)": "a change between a decimal and a string",
+    r"has \S+ \(.*\), which the reader's \S+ \(": (
+        "a change of a decimal's scale or of a timestamp's unit"
+    ),
+    r"has (string, which the reader's bytes \(|bytes \(.*\), which the reader's string)": (
+        "a change between a decimal and a string"
+    ),
 }
 # The errors of Java for what Milena reads.
 MORE_TOLERANT = {

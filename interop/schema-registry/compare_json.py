@@ -205,8 +205,6 @@ def has_equal_members(value):
         if isinstance(value, list)
         else []
     )
-    return (
-        isinstance(value, dict)
-        and any(items.count(item) > 1 for item in items)
-        or any(map(has_equal_members, items))
+    return (isinstance(value, dict) and any(items.count(item) > 1 for item in items)) or any(
+        map(has_equal_members, items)
     )

@@ -20,7 +20,8 @@ warnings.simplefilter("ignore", FutureWarning)
 KEY_TYPES = (
     "int32 int64 uint32 uint64 sint32 sint64 fixed32 fixed64 sfixed32 sfixed64 bool string".split()
 )
-WELL_KNOWN = "Timestamp Duration FieldMask Any Struct Value ListValue NullValue Empty FloatValue Int64Value StringValue BytesValue".split()
+WELL_KNOWN = """Timestamp Duration FieldMask Any Struct Value ListValue NullValue Empty FloatValue
+    Int64Value StringValue BytesValue""".split()
 TYPES = [
     *KEY_TYPES,
     *["float", "double", "bytes", "E", "A", ".p.B"] * 2,
@@ -109,7 +110,8 @@ def render(is_proto3, fields):
     extension = (
         "" if is_proto3 else "extensions 100 to 110; extend A { optional sint64 more = 100; }"
     )
-    return f"""syntax = "proto{2 + is_proto3}"; package p; {IMPORTS} enum E {{ E0 = 0; E1 = 1; E2 = -1; }}
+    return f"""syntax = "proto{2 + is_proto3}"; package p; {IMPORTS}
+        enum E {{ E0 = 0; E1 = 1; E2 = -1; }}
         message A {{ {" ".join(fields[:4])} {extension} }} message B {{ {" ".join(fields[4:])} }}"""
 
 
@@ -227,7 +229,7 @@ def fill(random, message, depth):
     for extension in pool.FindAllExtensions(descriptor):
         message.Extensions[extension] = new_scalar(random, extension)
     for field in random.sample(list(descriptor.fields), len(descriptor.fields)):
-        if not field.is_required and (random.random() < 0.3 or field.message_type and depth <= 0):
+        if not field.is_required and (random.random() < 0.3 or (field.message_type and depth <= 0)):
             continue
         target = getattr(message, field.name)
         for _ in range(random.randint(1, 2) if field.is_repeated else 1):
@@ -393,8 +395,7 @@ def json_difference(field, value, ours):
             and (
                 value is True
                 or value in (1.5, "7")
-                or isinstance(value, int | float)
-                and not -(2**31) <= value < 2**31
+                or (isinstance(value, int | float) and not -(2**31) <= value < 2**31)
             )
         )
         or (isinstance(value, str) and "base64" in error and re.search("[.:]", value))

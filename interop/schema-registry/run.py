@@ -43,10 +43,12 @@ KARAPACE_FILES = [
     "test_schema_registry_mode.py",
 ]
 # Karapace's fork of `avro` is not on PyPI.
-KARAPACE_PACKAGES = """accept-types aiohttp aiokafka async_lru avro==1.11.3 cachetools confluent-kafka cryptography dependency-injector
-    fastapi filelock httpx jsonschema lz4 networkx opentelemetry-exporter-otlp opentelemetry-sdk orjson prometheus-client
-    prometheus-fastapi-instrumentator protobuf psutil pydantic-settings pyjwt pytest pytest-timeout pytest-xdist python-dateutil
-    python-multipart python-snappy requests tenacity ujson uvicorn watchfiles zstandard""".split()
+KARAPACE_PACKAGES = """accept-types aiohttp aiokafka async_lru avro==1.11.3 cachetools
+    confluent-kafka cryptography dependency-injector fastapi filelock httpx jsonschema lz4 networkx
+    opentelemetry-exporter-otlp opentelemetry-sdk orjson prometheus-client
+    prometheus-fastapi-instrumentator protobuf psutil pydantic-settings pyjwt pytest pytest-timeout
+    pytest-xdist python-dateutil python-multipart python-snappy requests tenacity ujson uvicorn
+    watchfiles zstandard""".split()
 
 
 def install(name, packages):
@@ -239,7 +241,8 @@ def compare_avro_pairs(args, _):
             )
             if response.get("is_compatible") != (expected == "compatible"):
                 print(
-                    f"{level} is {expected} in Java, and here {response}\n  old: {old}\n  new: {new}"
+                    f"{level} is {expected} in Java, and here {response}\n"
+                    f"  old: {old}\n  new: {new}"
                 )
                 expected = "different"
             counts[expected] += 1

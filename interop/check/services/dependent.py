@@ -13,11 +13,15 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
+
 from shop import Writer, batches, commit, crash, main, order, polls, stopping, subscribe
 
 INSERT = "insert into invoices values (%(id)s, %(amount)s) on conflict do nothing"
 MARK = "insert into inbox values (%(id)s) on conflict do nothing"
-ADD = "insert into balances values (%(customer)s, %(amount)s) on conflict (customer) do update set total = balances.total + excluded.total"
+ADD = (
+    "insert into balances values (%(customer)s, %(amount)s) "
+    "on conflict (customer) do update set total = balances.total + excluded.total"
+)
 
 
 class Database:
@@ -151,7 +155,10 @@ def parks_after_three_retries():
 def insert_in_batches(retries_full_batches):
     """Stores 50 orders at a time, or fewer after half a second, and then commits."""
     db, consumer, waiting, opened_at = Database(), subscribe(), [], 0
-    statement = "insert into invoices select id, amount from json_to_recordset(%s) as rows (id text, amount int) on conflict do nothing"
+    statement = (
+        "insert into invoices select id, amount from json_to_recordset(%s) "
+        "as rows (id text, amount int) on conflict do nothing"
+    )
 
     def flush(attempts):
         retry(lambda: db.execute(statement, [json.dumps(waiting)]), attempts=attempts)
@@ -231,12 +238,15 @@ def number_orders(worker_of):
     records of a poll.
     """
     databases = [Database() for _ in range(4)]
-    statement = "insert into positions select %(id)s, %(customer)s, count(*) from positions where customer = %(customer)s on conflict do nothing"
+    statement = (
+        "insert into positions select %(id)s, %(customer)s, count(*) "
+        "from positions where customer = %(customer)s on conflict do nothing"
+    )
 
     def work(number, batch):
         for record in batch:
             if worker_of(record) % len(databases) == number:
-                retry(lambda: databases[number].execute(statement, order(record)))
+                retry(lambda record=record: databases[number].execute(statement, order(record)))
 
     consumer = subscribe()
     with ThreadPoolExecutor(len(databases)) as pool:

@@ -12,28 +12,30 @@ import time
 import uuid
 
 from confluent_kafka import KafkaException, TopicPartition
+
 from shop import (
     Writer,
     batches,
     cached_customers,
     commit,
     copy_and_alert,
+    copy_through_retry_topic,
+    copy_with_history,
     copy_with_retries,
     copy_with_small_queue,
     crash,
     database,
-)
-from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
-from shop import (
     join_customers,
     main,
     order,
     polls,
     read_customers,
+    send_digests,
     serve,
     stopping,
     subscribe,
     transform,
+    write_bundles,
 )
 
 
@@ -46,7 +48,7 @@ def commits_before_database():
 
 
 def commits_before_overwriting():
-    """Keeps only the last order of each partition and customer, so a later order hides a lost one."""
+    """Keeps only the last order of each partition and customer, which hides an earlier loss."""
     consumer, db = (
         subscribe(),
         database("result (number, customer, id, primary key (number, customer))"),
@@ -332,7 +334,8 @@ def adds_up_redeliveries():
     for batch in batches(consumer):
         with db:
             db.executemany(
-                "insert into result values (:customer, :amount) on conflict do update set total = total + :amount",
+                "insert into result values (:customer, :amount) "
+                "on conflict do update set total = total + :amount",
                 map(order, batch),
             )
         commit(consumer)

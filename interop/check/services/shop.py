@@ -39,7 +39,7 @@ def subscribe(settings=None, topics=("orders",), **callbacks):
 
 
 def polls(consumer, size=100):
-    """Yields the records of each poll, even if there are none. Closes the consumer after SIGTERM."""
+    """Yields the records of each poll, even an empty one. Closes the consumer after SIGTERM."""
     while not stopping.is_set():
         yield [record for record in consumer.consume(size, 0.1) if not record.error()]
     consumer.close()
@@ -285,7 +285,7 @@ def copy_through_retry_topic(checks_retry_writes):
 
 
 def copy_with_history(commits_before_history):
-    """Also writes each order to a topic whose name looks like that of a changelog of Kafka Streams."""
+    """Also writes each order to a topic that is named like a changelog of Kafka Streams."""
     consumer, writer = subscribe(), Writer()
     for batch in batches(consumer):
         writer.copy(batch)

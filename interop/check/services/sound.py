@@ -9,6 +9,7 @@ import time
 import uuid
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+
 from shop import (
     SETTINGS,
     Writer,
@@ -16,21 +17,22 @@ from shop import (
     cached_customers,
     commit,
     copy_and_alert,
+    copy_through_retry_topic,
+    copy_with_history,
     copy_with_retries,
     copy_with_small_queue,
     database,
-)
-from shop import copy_through_retry_topic, copy_with_history, send_digests, write_bundles
-from shop import (
     join_customers,
     main,
     order,
     polls,
     read_customers,
+    send_digests,
     serve,
     stopping,
     subscribe,
     transform,
+    write_bundles,
 )
 
 
@@ -110,7 +112,7 @@ def writes_rare_alerts():
 
 
 def writes_avro():
-    """Its records have a timestamp and no key, so they can be compared only after they are decoded."""
+    """Its records have a timestamp and no key, so they must be decoded to be compared."""
     import urllib.request
 
     schema = {
@@ -190,7 +192,8 @@ def offsets_in_database():
     for batch in batches(consumer):
         with db:
             db.executemany(
-                "insert into result values (:customer, :amount) on conflict do update set total = total + :amount",
+                "insert into result values (:customer, :amount) "
+                "on conflict do update set total = total + :amount",
                 map(order, batch),
             )
             db.executemany(
@@ -238,7 +241,7 @@ def writes_dead_letters():
 
 
 def buffers():
-    """Writes and commits every two seconds. At SIGTERM it drops its buffer, which is not committed."""
+    """Writes and commits every two seconds. At SIGTERM it drops its uncommitted buffer."""
     consumer, writer, buffer, flushed_at = subscribe(), Writer(), [], time.monotonic()
     for batch in polls(consumer):
         buffer += batch

@@ -114,14 +114,21 @@ def protobuf():
     """The descriptors are what protoc would make of the files in the Rust test."""
     pool = descriptor_pool.Default()
     for text in [
-        'name: "place.proto" message_type { name: "Place" field { name: "city" number: 1 type: TYPE_STRING label: LABEL_OPTIONAL } }',
-        f'''name: "order.proto" dependency: ["place.proto", "{timestamp_pb2.DESCRIPTOR.name}"] message_type {{ name: "Other" }}
+        """name: "place.proto" message_type {
+            name: "Place" field { name: "city" number: 1 type: TYPE_STRING label: LABEL_OPTIONAL }
+        }""",
+        f'''name: "order.proto" dependency: ["place.proto", "{timestamp_pb2.DESCRIPTOR.name}"]
+        message_type {{ name: "Other" }}
         message_type {{ name: "Shop" nested_type {{
             name: "Order" oneof_decl {{ name: "payment" }}
-            field {{ name: "at" number: 1 type: TYPE_MESSAGE type_name: ".google.protobuf.Timestamp" label: LABEL_OPTIONAL }}
-            field {{ name: "places" number: 2 type: TYPE_MESSAGE type_name: ".shop.Place" label: LABEL_REPEATED }}
-            field {{ name: "cash" number: 3 type: TYPE_SINT64 label: LABEL_OPTIONAL oneof_index: 0 }}
-            field {{ name: "card" number: 4 type: TYPE_STRING label: LABEL_OPTIONAL oneof_index: 0 }}
+            field {{ name: "at" number: 1 type: TYPE_MESSAGE
+                type_name: ".google.protobuf.Timestamp" label: LABEL_OPTIONAL }}
+            field {{ name: "places" number: 2 type: TYPE_MESSAGE
+                type_name: ".shop.Place" label: LABEL_REPEATED }}
+            field {{ name: "cash" number: 3 type: TYPE_SINT64
+                label: LABEL_OPTIONAL oneof_index: 0 }}
+            field {{ name: "card" number: 4 type: TYPE_STRING
+                label: LABEL_OPTIONAL oneof_index: 0 }}
         }} }}''',
     ]:
         file = text_format.Parse(

@@ -52,7 +52,8 @@ def find_binary() -> str:
         if place.is_file():
             return str(place)
     raise ClusterError(
-        "milena-kafka has no command for this platform: install the wheel for it, or set MILENA_BIN to the command"
+        "milena-kafka has no command for this platform: install the wheel for it, "
+        "or set MILENA_BIN to the command"
     )
 
 
@@ -106,7 +107,8 @@ class BrokerProcess:
         version = Path(__file__).with_name("version.txt").read_text("utf-8")
         if (hello.get("version"), hello.get("protocol")) != (version, PROTOCOL):
             raise self.error(
-                f"{self._binary} has version {hello.get('version')} (protocol {hello.get('protocol')}), "
+                f"{self._binary} has version {hello.get('version')} "
+                f"(protocol {hello.get('protocol')}), "
                 f"but this package needs version {version} (protocol {PROTOCOL})"
             )
         return hello

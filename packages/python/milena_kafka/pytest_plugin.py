@@ -16,7 +16,8 @@ SHARED = pytest.StashKey[set[_process.BrokerProcess]]()
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "kafka(brokers, topics, secured, port, schema_registry, properties, args): the options of the fixture `kafka`",
+        "kafka(brokers, topics, secured, port, schema_registry, properties, args): "
+        "the options of the fixture `kafka`",
     )
 
 
@@ -55,7 +56,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture
 def kafka(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
-    """A new cluster for this test. `@pytest.mark.kafka(...)` takes the options of `KafkaCluster`."""
+    """A new cluster for this test.
+
+    `@pytest.mark.kafka(...)` takes the options of `KafkaCluster`.
+    """
     with KafkaCluster(**marked_options(request.node)) as cluster:
         yield cluster
 

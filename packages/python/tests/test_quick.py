@@ -250,7 +250,8 @@ def test_shared_cluster_has_options_and_forgets_faults(pytester: pytest.Pytester
             [broker] = kafka_session.request("status")["brokers"]
             assert (broker["state"], broker["faults"]) == ("running", ["delayed by 1ms"])
             kafka_session.produce("orders", "ada", "tea")
-            assert [(one.key, one.value) for one in kafka_session.records("orders")] == [(b"ada", b"tea")]
+            records = kafka_session.records("orders")
+            assert [(one.key, one.value) for one in records] == [(b"ada", b"tea")]
             kafka_session.kill(1)
     """
     pytester.makepyfile(tests)
