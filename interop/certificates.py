@@ -18,6 +18,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from embedded import Cluster
+
 REPOSITORY = Path(__file__).resolve().parent.parent
 FIXTURES = REPOSITORY / "crates/security/tests/it/certificates"
 VERSION = "4.4.0"
@@ -201,9 +203,10 @@ class Bench:
             "-c",
             file,
         )
-        self.start_broker(kafka, [*java, "kafka.Kafka", file])
+        self.wait_for_broker(kafka, self.start([*java, "kafka.Kafka", file], kafka.log))
         file = write_properties("embedded.properties", embedded.settings)
-        self.start_broker(embedded, [milena, "broker", "--data", "data/embedded", file])
+        cluster = Cluster(milena, ["--data", "data/embedded", file], log=embedded.log)
+        self.wait_for_broker(embedded, processes.enter_context(cluster))
         source = REPOSITORY / "interop/clients/java/Numbers.java"
         self.java = self.start(
             [*java, source],
@@ -220,8 +223,8 @@ class Bench:
         self.processes.callback(process.kill)
         return process
 
-    def start_broker(self, broker, command):
-        process, deadline = self.start(command, broker.log), time.monotonic() + TIMEOUT_SECONDS
+    def wait_for_broker(self, broker, process):
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while self.run_milena("topics", "list", "-b", f"localhost:{broker.plain}")[0] != "ok":
             if process.poll() is not None or time.monotonic() > deadline:
                 sys.exit(f"the broker does not start:\n{broker.log.read_text()}")

@@ -12,15 +12,17 @@ its topic as unknown.
 import argparse
 import collections
 import contextlib
+import os
 import random
 import signal
 import socket
-import subprocess
 import sys
 import tempfile
 import time
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+from embedded import Cluster
 
 BROKERS = 3
 TOPIC = "numbers"
@@ -123,21 +125,9 @@ def main():
     with tempfile.TemporaryDirectory() as data:
 
         def start(*more):
-            command = [
-                args.milena,
-                "broker",
-                "--data",
-                data,
-                "--brokers",
-                str(BROKERS),
-                "--port",
-                str(ports[0]),
-                *more,
-            ]
+            options = ["--data", data, "--brokers", str(BROKERS), "--port", str(ports[0]), *more]
             settings = ["-X", f"num.partitions={BROKERS}", "-X", "auto.create.topics.enable=false"]
-            return subprocess.Popen(
-                command + settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-            )
+            return Cluster(args.milena, options + settings, log=os.devnull)
 
         # The second topic makes the first moments of a broker last longer.
         cluster = start("--topic", TOPIC, "--topic", "ballast:30")

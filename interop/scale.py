@@ -11,8 +11,6 @@ Milena's own consumer reads the records back.
 
 import argparse
 import contextlib
-import json
-import os
 import subprocess
 import sys
 import tempfile
@@ -22,6 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from embedded import Cluster
 from restarts import free_ports
 
 TIMEOUT = 600
@@ -37,24 +36,17 @@ def timed(what):
 @contextlib.contextmanager
 def cluster(milena, data, port):
     """Yields the settings for librdkafka, and ends the cluster with SIGKILL."""
-    command = [milena, "broker", "--stdio", "--brokers", "3", "--data", data, "--port", str(port)]
-    with subprocess.Popen(
-        command,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        env=os.environ | {"RUST_LOG": "error"},
-    ) as process:
-        try:
-            with timed("starting the cluster"):
-                settings = json.loads(process.stdout.readline())["client"]["librdkafka"]
-            yield settings | {"log_level": 0, "socket.timeout.ms": 300_000}
-            if process.poll() is not None:
-                sys.exit(
-                    f"the cluster has ended by itself with {process.returncode}, "
-                    "so it was not killed"
-                )
-        finally:
-            process.kill()
+    options = ["--stdio", "--brokers", "3", "--data", data, "--port", str(port)]
+    with Cluster(milena, options, log_level="error") as process:
+        with timed("starting the cluster"):
+            settings = process.hello["client"]["librdkafka"]
+
+        yield settings | {"log_level": 0, "socket.timeout.ms": 300_000}
+
+        if process.poll() is not None:
+            sys.exit(
+                f"the cluster has ended by itself with {process.returncode}, so it was not killed"
+            )
 
 
 def fill(settings, topic, partitions):

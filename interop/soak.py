@@ -26,6 +26,8 @@ import threading
 import time
 from pathlib import Path
 
+from embedded import Cluster
+
 INTEROP = Path(__file__).resolve().parents[1] / "target" / "debug" / "interop"
 # Record N has the value N and the key N % KEYS. Aborted records have the value -1, which the
 # checker reports as a phantom.
@@ -99,10 +101,10 @@ class Soak:
 
     def start_cluster(self):
         settings = "-X min.insync.replicas=2 -X log.retention.check.interval.ms=10000"
-        bootstrap = self.start(
-            "cluster", f"broker --brokers 3 --port 0 --metrics 0 {settings}"
-        ).stdout.readline()
-        self.addresses = dict(zip(BROKERS, bootstrap.strip().split(","), strict=True))
+        options = f"--data data --brokers 3 --port 0 --metrics 0 {settings}".split()
+        cluster = Cluster(self.command[0], options, log="cluster.log")
+        self.processes["cluster"] = cluster
+        self.addresses = dict(zip(BROKERS, cluster.bootstrap.split(","), strict=True))
         for topic, cleanup in TOPICS.items():
             self.run(f"topics create -t {topic} -p {PARTITIONS} -r 3 -c segment.ms=60000 {cleanup}")
         self.run("topics create -t probe -p 3 -r 1 -c min.insync.replicas=1")

@@ -16,13 +16,14 @@ hand.
 
 import argparse
 import contextlib
-import json
 import os
 import re
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from embedded import Cluster
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 WORK = REPOSITORY / "target/suites"
@@ -88,15 +89,10 @@ class ExternalService:
 @contextlib.contextmanager
 def cluster(milena, brokers=3, settings=None):
     """Yields the bootstrap servers of a new cluster, which ends when its input is closed."""
-    command = [milena, "broker", "--stdio", "--memory", "--brokers", str(brokers)]
-    command += [f"-X{name}={value}" for name, value in (SETTINGS | (settings or {})).items()]
-    with subprocess.Popen(
-        command,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        env=os.environ | {"RUST_LOG": "error"},
-    ) as process:
-        yield json.loads(process.stdout.readline())["bootstrap"]
+    options = ["--stdio", "--memory", "--brokers", str(brokers)]
+    options += [f"-X{name}={value}" for name, value in (SETTINGS | (settings or {})).items()]
+    with contextlib.closing(Cluster(milena, options, log_level="error")) as process:
+        yield process.bootstrap
 
 
 def install(name, script):

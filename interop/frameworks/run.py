@@ -15,6 +15,9 @@ import time
 from collections import Counter
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from embedded import Cluster
+
 HERE = Path(__file__).resolve().parent
 TARGET = HERE.parents[1] / "target" / "frameworks"
 COUNT = 6000
@@ -42,12 +45,6 @@ def run(milena, name, stack):
         ["javac", "-proc:none", "-cp", f"{jars}/*", "-d", work, HERE / f"{main}.java"], check=True
     )
 
-    def start(command, log, **options):
-        with open(work / log, "w") as file:
-            process = stack.enter_context(subprocess.Popen(command, stderr=file, **options))
-        stack.callback(process.kill)
-        return process
-
     options = [
         "--stdio",
         "--memory",
@@ -56,14 +53,8 @@ def run(milena, name, stack):
         "--topic=out:6:3",
         "-Xdefault.replication.factor=3",
     ]
-    cluster = start(
-        [milena, "broker", *options],
-        "cluster.log",
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    bootstrap = json.loads(cluster.stdout.readline())["bootstrap"]
+    cluster = stack.enter_context(Cluster(milena, options, log=work / "cluster.log"))
+    bootstrap = cluster.bootstrap
     java = [
         "java",
         "-XX:+UseSerialGC",
@@ -72,13 +63,10 @@ def run(milena, name, stack):
         "-cp",
         f".:{jars}/*",
     ]
-    program = start([*java, main, bootstrap], "program.log", cwd=work)
-
-    def call(command, **fields):
-        print(json.dumps({"id": 1, "command": command, **fields}), file=cluster.stdin, flush=True)
-        response = json.loads(cluster.stdout.readline())
-        assert response["ok"], response
-        return response
+    with open(work / "program.log", "w") as log:
+        program = subprocess.Popen([*java, main, bootstrap], cwd=work, stderr=log)
+    stack.callback(program.wait)
+    stack.callback(program.kill)
 
     def feed(first, end):
         for batch in (range(n, n + 20) for n in range(first, end, 20)):
@@ -86,7 +74,7 @@ def run(milena, name, stack):
                 with open(work / "in.txt", "a") as file:
                     file.writelines(f"{n}\n" for n in batch)
             else:
-                call(
+                cluster.call(
                     "produce",
                     topic="in",
                     records=[{"value": base64.b64encode(b"%d" % n).decode()} for n in batch],
@@ -96,7 +84,7 @@ def run(milena, name, stack):
     def read_topic():
         return [
             base64.b64decode(record["value"]).decode()
-            for record in call("records", topic="out")["records"]
+            for record in cluster.call("records", topic="out")["records"]
         ]
 
     def check(read, end):
@@ -125,7 +113,7 @@ def run(milena, name, stack):
         map(json.loads, transactions), key=lambda transaction: transaction["state"] == "Ongoing"
     )["coordinator"]
     feed(2000, 3000)
-    call("kill", broker=victim)
+    cluster.call("kill", broker=victim)
     feed(3000, COUNT - 100)
     check(read_topic, COUNT - 100)
     # These records follow any late duplicates.
@@ -133,7 +121,7 @@ def run(milena, name, stack):
     check(read_topic, COUNT)
     if name == "connect":
         check(lambda: (work / "out.txt").read_text().split(), COUNT)
-    aborted = len(call("records", topic="out", uncommitted=True)["records"]) - COUNT
+    aborted = len(cluster.call("records", topic="out", uncommitted=True)["records"]) - COUNT
     print(
         f"{name}: passed, with {COUNT} committed and {aborted} aborted records; "
         f"broker {victim} was killed",

@@ -1,10 +1,14 @@
 """Starts processes, and ends them."""
 
 import contextlib
-import json
 import os
 import socket
 import subprocess
+import sys
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from embedded import Cluster
 
 
 def free_port():
@@ -24,12 +28,7 @@ def running(command, **options):
 @contextlib.contextmanager
 def milena_broker(port=0, registry_port=0):
     """Yields the first line of the control protocol."""
-    command = [os.environ["MILENA"], "broker", "--stdio", "--memory", f"--port={port}"]
-    command += [] if registry_port is None else [f"--schema-registry={registry_port}"]
-    with running(
-        command,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        env={**os.environ, "RUST_LOG": "error"},
-    ) as process:
-        yield json.loads(process.stdout.readline())
+    options = ["--stdio", "--memory", f"--port={port}"]
+    options += [] if registry_port is None else [f"--schema-registry={registry_port}"]
+    with Cluster(os.environ["MILENA"], options, log_level="error") as cluster:
+        yield cluster.hello
