@@ -165,8 +165,10 @@ class Bench:
     """Both brokers and both clients. Java changes its keys after `key_limit` bytes."""
 
     def __init__(self, milena, classpath, key_limit, processes):
-        self.milena, self.processes = milena, processes
+        self.milena = milena
+        self.processes = processes
         self.closed_by_client = 0
+
         Path("java.security").write_text(
             f"jdk.tls.keyLimits=AES/GCM/NoPadding KeyUpdate {key_limit}\n"
         )
@@ -179,7 +181,9 @@ class Bench:
             classpath,
         ]
         java.append("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn")
-        kafka, embedded = Broker("kafka"), Broker("embedded")
+
+        kafka = Broker("kafka")
+        embedded = Broker("embedded")
         self.brokers = {"Kafka": kafka, "embedded": embedded}
         kafka.settings["listeners"] += f",CONTROLLER://127.0.0.1:{kafka.controller}"
         kafka.settings["listener.security.protocol.map"] += ",CONTROLLER:PLAINTEXT"
@@ -191,6 +195,7 @@ class Bench:
             "num.network.threads": 1,
             "log.dirs": "data/kafka",
         }
+
         shutil.rmtree("data", ignore_errors=True)
         file = write_properties("kafka.properties", kafka.settings)
         run(
@@ -204,9 +209,11 @@ class Bench:
             file,
         )
         self.wait_for_broker(kafka, self.start([*java, "kafka.Kafka", file], kafka.log))
+
         file = write_properties("embedded.properties", embedded.settings)
         cluster = Cluster(milena, ["--data", "data/embedded", file], log=embedded.log)
         self.wait_for_broker(embedded, processes.enter_context(cluster))
+
         source = REPOSITORY / "interop/clients/java/Numbers.java"
         self.java = self.start(
             [*java, source],
@@ -276,6 +283,7 @@ def try_certificates(bench):
     failures = 0
     for broker in bench.brokers.values():
         bench.administer(broker, "topics", "create", "t")
+
     print(
         f"{'broker':30} {'client auth':12} {'client':20} TLS  "
         + ", ".join(" to ".join(pair) for pair in PAIRS)
@@ -287,6 +295,7 @@ def try_certificates(bench):
                 (certificate, client_auth), own, version
             )
             results.append(bench.write(client, properties, "t", "one.txt"))
+
         found = "".join("+" if status == "ok" else "-" for status, _ in results)
         failures += found != expected
         print(
@@ -326,13 +335,16 @@ def try_principal(bench):
 
     for broker in bench.brokers.values():
         bench.administer(broker, "topics", "create", "closed")
+
     allow("User:CN=build #1")
     before = [write(*pair) for pair in PAIRS]
+
     principal = re.search(
         "principal=(User:CN=build.*) host=", bench.brokers["embedded"].log.read_text()
     )[1]
     allow(principal)
     after = [write(*pair) for pair in PAIRS]
+
     print(
         f"with an ACL for `User:CN=build #1`: {before}\n"
         f"with an ACL for `{principal}` from the log: {after}"
@@ -346,21 +358,23 @@ def try_key_updates(bench, key_limit, count):
     """
     failures = 0
     for client, name in PAIRS:
-        broker, topic = bench.brokers[name], f"large-{client}"
+        broker = bench.brokers[name]
+        topic = f"large-{client}"
         bench.administer(broker, "topics", "create", topic)
+
         # Large requests and responses, so that many records of TLS follow each other.
         sizes = {"batch.size": 1_000_000, "linger.ms": 20, "max.partition.fetch.bytes": 20_000_000}
         properties = broker.client_properties(
             ("p256", "none"), more=sizes | {"enable.idempotence": "true"}
         )
+
         at_start = bench.count_closed_connections()
         written = bench.write(client, properties, topic, "large.txt")
         after_writing = bench.count_closed_connections()
         read = bench.read(client, properties, topic)
-        producer_reconnects, consumer_reconnects = (
-            after_writing - at_start,
-            bench.count_closed_connections() - after_writing,
-        )
+        producer_reconnects = after_writing - at_start
+        consumer_reconnects = bench.count_closed_connections() - after_writing
+
         numbers = [int(word) for word in read[1].split()] if read[0] == "ok" else []
         errors = [text[-300:] for status, text in (written, read) if status != "ok"]
         # Java sends the updates while it reads, so these two cases must have lost a connection.
@@ -371,6 +385,7 @@ def try_key_updates(bench, key_limit, count):
         }
         if reconnects.get((client, name)) == 0:
             errors.append("no connection was closed")
+
         is_expected = numbers == list(range(count)) and not errors
         failures += not is_expected
         print(
@@ -422,8 +437,10 @@ def main():
         help="the bytes after which Java changes a key; its own default is 2^37",
     )
     arguments = parser.parse_args()
+
     classpath = arguments.classpath or download_jars()
     sys.stdout.reconfigure(line_buffering=True)
+
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         create_stores()
@@ -432,6 +449,7 @@ def main():
             file.writelines(
                 f"{number} {'x' * RECORD_BYTES}\n" for number in range(arguments.records)
             )
+
         with contextlib.ExitStack() as processes:
             bench = Bench(arguments.milena, classpath, arguments.key_limit, processes)
             failures = (
@@ -439,6 +457,7 @@ def main():
                 + try_principal(bench)
                 + try_key_updates(bench, arguments.key_limit, arguments.records)
             )
+
     sys.exit(f"{failures} unexpected results" if failures else 0)
 
 

@@ -78,13 +78,15 @@ class Numbers:
                 )
             except Exception as error:
                 self.errors[str(error)] += 1
+
             self.sent += 1
             time.sleep(0.02)
             self.producer.poll(0)
 
     def catch_up(self):
         """Sends until the cluster works, and the records so far have their results."""
-        sent, acknowledged = self.sent, self.acknowledged
+        sent = self.sent
+        acknowledged = self.acknowledged
         self.send_until(
             lambda: (
                 self.acknowledged > acknowledged
@@ -103,12 +105,15 @@ def read_all(bootstrap):
         }
     )
     consumer.assign([TopicPartition(TOPIC, partition, 0) for partition in range(BROKERS)])
-    numbers, ended = [], set()
+
+    numbers = []
+    ended = set()
     while len(ended) < BROKERS and (message := consumer.poll(TIMEOUT)) is not None:
         if not message.error():
             numbers.append(int(message.value()))
         elif message.error().code() == KafkaError._PARTITION_EOF:
             ended.add(message.partition())
+
     consumer.close()
     return numbers
 
@@ -120,6 +125,7 @@ def main():
     parser.add_argument("milena")
     parser.add_argument("--restarts", type=int, default=50)
     args = parser.parse_args()
+
     ports = free_ports()
     bootstrap = ",".join(f"127.0.0.1:{port}" for port in ports)
     with tempfile.TemporaryDirectory() as data:
@@ -132,8 +138,10 @@ def main():
         # The second topic makes the first moments of a broker last longer.
         cluster = start("--topic", TOPIC, "--topic", "ballast:30")
         try:
-            numbers, warm_at = Numbers(bootstrap), time.monotonic() + 60
+            numbers = Numbers(bootstrap)
+            warm_at = time.monotonic() + 60
             numbers.send_until(lambda: time.monotonic() > warm_at)
+
             for restart in range(args.restarts):
                 stop_signal, expected_code = (
                     (signal.SIGKILL, -signal.SIGKILL) if restart % 2 else (signal.SIGTERM, 0)
@@ -143,6 +151,7 @@ def main():
                         f"the cluster has ended by itself with {cluster.returncode}, "
                         f"before restart {restart + 1}"
                     )
+
                 cluster.send_signal(stop_signal)
                 numbers.send_until(lambda cluster=cluster: cluster.poll() is not None)
                 if cluster.returncode != expected_code:
@@ -150,13 +159,16 @@ def main():
                         f"after {stop_signal.name}, the cluster has ended with "
                         f"{cluster.returncode} instead of {expected_code}"
                     )
+
                 cluster = start()
                 numbers.catch_up()
+
             numbers.producer.flush(TIMEOUT)
             stored = read_all(bootstrap)
         finally:
             cluster.kill()
             cluster.wait()
+
     print(
         f"{args.restarts} restarts: {numbers.sent} records sent, "
         f"{numbers.acknowledged} acknowledged, {len(stored)} stored"

@@ -50,15 +50,15 @@ def cluster(milena, data, port):
 
 
 def fill(settings, topic, partitions):
-    admin, producer, results = (
-        AdminClient(settings),
-        Producer(settings | {"enable.idempotence": True}),
-        [],
-    )
+    admin = AdminClient(settings)
+    producer = Producer(settings | {"enable.idempotence": True})
+    results = []
+
     with timed(f"creating {topic}"):
         admin.create_topics(
             [NewTopic(topic, partitions, 3)], operation_timeout=TIMEOUT, request_timeout=TIMEOUT
         )[topic].result()
+
     with timed(f"writing to {topic}"):
         for partition in range(partitions):
             producer.produce(
@@ -68,6 +68,7 @@ def fill(settings, topic, partitions):
                 on_delivery=lambda error, _: results.append(error),
             )
         producer.flush(TIMEOUT)
+
     if (acknowledged := sum(error is None for error in results)) != partitions:
         sys.exit(
             f"only {acknowledged} of {partitions} records were acknowledged: "
@@ -104,13 +105,17 @@ def main():
     parser.add_argument("--partitions", type=int, default=10_000)
     parser.add_argument("--groups", type=int, default=1_000)
     args = parser.parse_args()
-    groups, port = [f"group-{number}" for number in range(args.groups)], free_ports()[0]
+
+    groups = [f"group-{number}" for number in range(args.groups)]
+    port = free_ports()[0]
+
     with tempfile.TemporaryDirectory() as data:
         with cluster(args.milena, data, port) as settings:
             fill(settings, "wide", args.partitions)
             fill(settings, "narrow", 1)
             with timed("joining the groups, 50 at a time"), ThreadPoolExecutor(50) as pool:
                 list(pool.map(lambda group: read_and_commit(settings, group), groups))
+
         with cluster(args.milena, data, port) as settings, timed("reading everything"):
             command = [
                 args.milena,
@@ -124,8 +129,10 @@ def main():
             records = subprocess.run(
                 command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT
             ).stdout.split()
+
             admin = AdminClient(settings)
             kept = sum(committed_offsets(admin, group) == [1] for group in groups)
+
     print(
         f"after kill -9: {len(records)} records in {args.partitions} partitions, "
         f"and the offsets of {kept} of {args.groups} groups"

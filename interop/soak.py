@@ -67,10 +67,13 @@ FAULTS = [
 class Soak:
     def __init__(self, milena, seconds, rate, seed):
         self.command = [milena, "--data", "data"]
-        self.started_at, self.seconds = time.monotonic(), seconds
+        self.started_at = time.monotonic()
+        self.seconds = seconds
         self.records_per_tick = max(1, round(rate * TICK_SECONDS))
         self.random = random.Random(seed)
-        self.processes, self.problems = {}, []
+
+        self.processes = {}
+        self.problems = []
         self.readers = {}  # the arguments of the checker for each consumer or group
         self.samples = collections.defaultdict(list)
         self.addresses, self.probe_partitions = {}, {}  # for each broker
@@ -105,8 +108,10 @@ class Soak:
         cluster = Cluster(self.command[0], options, log="cluster.log")
         self.processes["cluster"] = cluster
         self.addresses = dict(zip(BROKERS, cluster.bootstrap.split(","), strict=True))
+
         for topic, cleanup in TOPICS.items():
             self.run(f"topics create -t {topic} -p {PARTITIONS} -r 3 -c segment.ms=60000 {cleanup}")
+
         self.run("topics create -t probe -p 3 -r 1 -c min.insync.replicas=1")
         partitions = json.loads(self.run("topics describe probe --json"))["partitions"]
         self.probe_partitions = {
@@ -121,6 +126,7 @@ class Soak:
             self.start(
                 f"produce-{topic}", f"produce -t {topic} -K : -H padding={'x' * 100} {transactions}"
             )
+
         for topic, protocol in [("idempotent", "classic"), ("transactional", "consumer")]:
             consume = f"consume -t {topic} -X isolation.level=read_committed"
             self.start_reader(f"consume-{topic}", consume, members=1)
@@ -150,6 +156,7 @@ class Soak:
                     print(lines, end="", file=producer.stdin, flush=True)
             self.sent += self.records_per_tick
             time.sleep(TICK_SECONDS)
+
         for topic, producer in zip(TOPICS, producers, strict=True):
             producer.communicate(timeout=180)
             if producer.returncode != 0:
@@ -172,13 +179,17 @@ class Soak:
                     "aborter", "produce -t transactional --transactional-id aborter"
                 )
                 print(-1, file=aborter.stdin, flush=True)
-                template, targets = self.random.choice(FAULTS), self.random.sample(BROKERS, 2)
-                fault, seconds = template.format(*targets), self.random.randint(2, 15)
+
+                template = self.random.choice(FAULTS)
+                targets = self.random.sample(BROKERS, 2)
+                fault = template.format(*targets)
+                seconds = self.random.randint(2, 15)
                 faulty = [
                     broker
                     for place, broker in zip(["{0}", "{1}"], targets, strict=True)
                     if place in template
                 ]
+
                 print(time.strftime("%H:%M:%S", time.gmtime()), fault, f"for {seconds} s", file=log)
                 if (
                     subprocess.call(
@@ -192,12 +203,15 @@ class Soak:
                 else:
                     self.problems.append(f"the fault `{fault}` was not injected: see faults.log")
                 ends_at = time.monotonic() + seconds
+
                 # A fault without a broker intercepts the requests of all brokers.
                 for broker in set(BROKERS) - set(faulty or BROKERS):
                     self.probe(broker, PROBE_SECONDS, f"during `{fault}`")
+
                 time.sleep(max(0, ends_at + 5 - time.monotonic()))
                 for broker in BROKERS:
                     self.probe(broker, RECOVERY_SECONDS, f"after `{fault}`")
+
                 aborter.send_signal(self.random.choice([signal.SIGINT, signal.SIGKILL]))
                 aborter.wait()
 
@@ -241,6 +255,7 @@ class Soak:
         deadline = time.monotonic() + 120
         for name, arguments in self.readers.items():
             self.check_records(name, arguments, deadline)
+
         Path("compacted.records").write_text(self.run("consume -t compacted -e"))
         self.check_records("compacted", ["--compacted", "compacted.records"], deadline=0)
         if (
@@ -250,6 +265,7 @@ class Soak:
             ).split()
         ):
             self.problems.append("the topic `transactional` has no aborted record: see aborter.log")
+
         for name, process in self.processes.items():
             if not name.startswith("produce") and process.poll() is not None:
                 self.problems.append(f"{name} ended early")
@@ -261,6 +277,7 @@ class Soak:
             result := subprocess.run(command, capture_output=True, text=True)
         ).returncode != 0 and time.monotonic() < deadline:
             time.sleep(1)
+
         if result.returncode == 0:
             print(f"{name}: {result.stdout.strip()}")
         else:
@@ -317,6 +334,7 @@ def has_equal_replicas(partition):
         return False
     if not all(replicas):
         return False
+
     start = max(min(batches) for batches in replicas)
     first, *others = (
         {offset: batch for offset, batch in batches.items() if offset >= start}
@@ -329,7 +347,8 @@ def read_batches(replica):
     """Returns the bytes of each batch in the segments of a replica, by its base offset."""
     batches = {}
     for segment in replica.glob("*.log"):
-        content, position = segment.read_bytes(), 0
+        content = segment.read_bytes()
+        position = 0
         while position + 12 <= len(content):
             offset, length = struct.unpack_from(">qI", content, position)
             batches[offset] = content[position : position + 12 + length]
@@ -362,24 +381,30 @@ def main():
     parser.add_argument("--rate", type=int, default=200, help="records per second for each topic")
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
+
     if not INTEROP.exists():
         parser.error(f"{INTEROP} is missing: run `cargo build -p milena-interop`")
+
     os.makedirs(options.directory)
     os.chdir(options.directory)
     os.environ.pop("MILENA_BOOTSTRAP", None)
+
     soak = Soak(options.milena, options.minutes * 60, options.rate, options.seed)
     try:
         soak.start_cluster()
         soak.start_clients()
+
         in_background(soak.sample)
         faults = in_background(soak.inject_faults)
         soak.produce()
         faults.join()
+
         soak.check()
         soak.compare_replicas()
         soak.print_resources()
     finally:
         soak.stop()
+
     sys.exit("\n".join(soak.problems) or None)
 
 

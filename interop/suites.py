@@ -129,6 +129,7 @@ def kafka_python(milena, selection):
         touch test/__init__.py""",
     )
     (folder / "test/service.py").write_text(SERVICES)
+
     with cluster(milena, 1, {"node.id": 0, "default.replication.factor": 1}) as bootstrap:
         variables = {
             "KAFKA_ROOT": ".",
@@ -155,6 +156,7 @@ def franz_go(milena, selection):
         chmod -R u+w .
         CGO_ENABLED=0 go test -vet=off -c ./pkg/kgo""",
     )
+
     with cluster(milena) as bootstrap:
         variables = {"KGO_SEEDS": bootstrap, "KGO_TEST_RECORDS": "5000"}
         command = [
@@ -171,6 +173,7 @@ def franz_go(milena, selection):
             stdout=subprocess.PIPE,
             errors="replace",
         )
+
     print(result.stdout)
     passed, skipped, failed = (
         re.findall(rf"^--- {word}: (\S+)", result.stdout, re.MULTILINE)
@@ -193,6 +196,7 @@ def librdkafka(milena, selection):
             dependency:copy-dependencies -DoutputDirectory="$PWD/jars"
         mkdir -p bin logs""",
     )
+
     for script, tool in [
         ("bin/kafka-topics.sh", "TopicCommand"),
         ("bin/kafka-acls.sh", "AclCommand"),
@@ -201,6 +205,7 @@ def librdkafka(milena, selection):
             f'#!/bin/sh\nexec java -cp "$KAFKA_PATH/jars/*" org.apache.kafka.tools.{tool} "$@"\n'
         )
         (folder / script).chmod(0o755)
+
     declared = re.findall(r"\b_TEST\((0\d{3})_(\w+,[^)]*)", (folder / "tests/test.c").read_text())
     numbers = {
         int(number)
@@ -211,13 +216,16 @@ def librdkafka(milena, selection):
         f"{number:04}-consumer" for number in sorted(KIP_848)
     ]
     tests = [test for test in tests if selection in test]
+
     with ThreadPoolExecutor(12) as pool:
         results = list(pool.map(lambda test: run_librdkafka_test(milena, folder, test), tests))
+
     repeated = [
         index for index, test in enumerate(tests) if test in FLAKY and results[index] == "FAILED"
     ]
     for index in repeated:
         results[index] = run_librdkafka_test(milena, folder, tests[index])
+
     print(
         f"{len(repeated)} flaky tests repeated, "
         f"{results.count('FAILED AS ON KAFKA')} failed as on Kafka",
@@ -236,7 +244,9 @@ def run_librdkafka_test(milena, folder, test):
     """
     number, protocol = test.split("-")
     is_quick = protocol == "classic" and int(number) not in NOT_QUICK | SHARE_GROUPS
-    configuration, log = folder / f"logs/{test}.conf", folder / f"logs/{test}.log"
+    configuration = folder / f"logs/{test}.conf"
+    log = folder / f"logs/{test}.log"
+
     settings = {
         "group.initial.rebalance.delay.ms": 3000,
         "group.share.min.record.lock.duration.ms": 1000,
@@ -258,12 +268,14 @@ def run_librdkafka_test(milena, folder, test):
         code = subprocess.run(
             command, cwd=folder / "tests", env=os.environ | variables, stdout=output, stderr=output
         ).returncode
+
     text = log.read_text(errors="replace")
     # A file can have several tests, of which those without a broker are skipped.
     rows = re.findall(rf"\|[^|\n]* {number}_\w+ *\| +(PASSED|SKIPPED) ", text)
     result = "FAILED" if code != 0 or not rows else "PASSED" if "PASSED" in rows else "SKIPPED"
     if fails_as_on_kafka(text):
         result = "FAILED AS ON KAFKA"
+
     print(test, result, log if result == "FAILED" else "", flush=True)
     return result
 
@@ -288,6 +300,7 @@ def main():
     parser.add_argument("suite", choices=suites)
     parser.add_argument("selection", nargs="?", default="")
     args = parser.parse_args()
+
     sys.exit(not suites[args.suite](args.milena, args.selection))
 
 

@@ -82,12 +82,10 @@ STRING_TYPES = {
     28: "utf-32-be",
     30: "utf-16-be",
 }
-UNIVERSAL_STRING, BMP_STRING, LONG_IDENTIFIER, PADDED_COMMON_NAME = (
-    28,
-    30,
-    "6983ffffffffffff7f",
-    "55048003",
-)
+UNIVERSAL_STRING = 28
+BMP_STRING = 30
+LONG_IDENTIFIER = "6983ffffffffffff7f"
+PADDED_COMMON_NAME = "55048003"
 # The first line has the attributes with a keyword. The second begins with title and emailAddress.
 ATTRIBUTES = [
     *[x509.COMMON_NAME] * 6,
@@ -110,12 +108,10 @@ ALPHABETS = ["abAB01", "ab_*@&.-/'", 'a ,+"\\<>;#=', "a \0\t\n\r\x7f", "aüž�
 
 class Comparison:
     def __init__(self, seed, stack):
-        self.random, self.stack, self.counts, self.case = (
-            random.Random(seed),
-            stack,
-            collections.Counter(),
-            0,
-        )
+        self.random = random.Random(seed)
+        self.stack = stack
+        self.counts = collections.Counter()
+        self.case = 0
         self.milena = self.start([PROBE])
         self.java = self.start(["java", "-XX:+UseSerialGC", HERE / "Oracle.java"])
 
@@ -181,10 +177,8 @@ def shrink(items, compare):
 
 
 def check_chain(run):
-    length, check = (
-        run.random.choice([1, 2, 2, 3, 3, 4, 4]),
-        run.random.choice(["client", "server", "system"]),
-    )
+    length = run.random.choice([1, 2, 2, 3, 3, 4, 4])
+    check = run.random.choice(["client", "server", "system"])
     trusted = run.random.choice([length - 1, run.random.randrange(length)])
     sent = max(1, run.random.choice([trusted, trusted, length, run.random.randrange(length)]))
     traits = [

@@ -11,19 +11,17 @@ from cryptography.hazmat.primitives.serialization import (
     PublicFormat,
 )
 
-BOOLEAN, INTEGER, BITS, OCTETS, OID, UTF8, TIME, SEQUENCE, SET, DNS_NAME, EXPLICIT = (
-    1,
-    2,
-    3,
-    4,
-    6,
-    12,
-    24,
-    0x30,
-    0x31,
-    0x82,
-    0xA0,
-)
+BOOLEAN = 1
+INTEGER = 2
+BITS = 3
+OCTETS = 4
+OID = 6
+UTF8 = 12
+TIME = 24
+SEQUENCE = 0x30
+SET = 0x31
+DNS_NAME = 0x82
+EXPLICIT = 0xA0
 COMMON_NAME = "550403"
 EXTENSIONS = {
     "basicConstraints": "551d13",
@@ -81,12 +79,10 @@ def permitted(general_name):
 
 TRUE = der(BOOLEAN, b"\xff")
 ECDSA_WITH_SHA256 = der(SEQUENCE, oid("2a8648ce3d040302"))
-SERVER_AUTH, CLIENT_AUTH, MAIL, ANY_PURPOSE = (
-    "2b06010505070301",
-    "2b06010505070302",
-    "2b06010505070304",
-    "551d2500",
-)
+SERVER_AUTH = "2b06010505070301"
+CLIENT_AUTH = "2b06010505070302"
+MAIL = "2b06010505070304"
+ANY_PURPOSE = "551d2500"
 # The ways in which a certificate can differ from a plain one. Each can occur at each place of a
 # chain.
 TRAITS = {

@@ -65,12 +65,10 @@ class Servers(contextlib.ExitStack):
 
     def __init__(self, free_port):
         super().__init__()
-        self.free_port, self.ports, self.lock, self.numbers = (
-            free_port,
-            {},
-            threading.Lock(),
-            itertools.count(),
-        )
+        self.free_port = free_port
+        self.ports = {}
+        self.lock = threading.Lock()
+        self.numbers = itertools.count()
 
     def options(self, dependencies, tables):
         """Returns the options of one check, which gets a database and an account of its own. It
@@ -118,10 +116,8 @@ class Servers(contextlib.ExitStack):
         )
 
     def start_postgres(self):
-        directory, port = (
-            self.enter_context(tempfile.TemporaryDirectory(prefix="milena-postgres-")),
-            self.free_port(),
-        )
+        directory = self.enter_context(tempfile.TemporaryDirectory(prefix="milena-postgres-"))
+        port = self.free_port()
         # PostgreSQL refuses to run as root.
         user = {"user": "postgres"} if os.geteuid() == 0 else {}
         if user:

@@ -24,9 +24,12 @@ COUNT = 6000
 
 
 def run(milena, name, stack):
-    jars, work, main = TARGET / name / "jars", TARGET / name / "run", name.capitalize()
+    jars = TARGET / name / "jars"
+    work = TARGET / name / "run"
+    main = name.capitalize()
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir(parents=True)
+
     if not jars.exists() or jars.stat().st_mtime < (HERE / "pom.xml").stat().st_mtime:
         shutil.rmtree(jars, ignore_errors=True)
         subprocess.run(
@@ -55,6 +58,7 @@ def run(milena, name, stack):
     ]
     cluster = stack.enter_context(Cluster(milena, options, log=work / "cluster.log"))
     bootstrap = cluster.bootstrap
+
     java = [
         "java",
         "-XX:+UseSerialGC",
@@ -105,6 +109,7 @@ def run(milena, name, stack):
 
     feed(0, 1000)
     check(read_topic, 1000)
+
     feed(1000, 2000)
     transactions = subprocess.check_output(
         [milena, "-b", bootstrap, "transactions", "list", "--json"]
@@ -112,15 +117,18 @@ def run(milena, name, stack):
     victim = max(
         map(json.loads, transactions), key=lambda transaction: transaction["state"] == "Ongoing"
     )["coordinator"]
+
     feed(2000, 3000)
     cluster.call("kill", broker=victim)
     feed(3000, COUNT - 100)
     check(read_topic, COUNT - 100)
+
     # These records follow any late duplicates.
     feed(COUNT - 100, COUNT)
     check(read_topic, COUNT)
     if name == "connect":
         check(lambda: (work / "out.txt").read_text().split(), COUNT)
+
     aborted = len(cluster.call("records", topic="out", uncommitted=True)["records"]) - COUNT
     print(
         f"{name}: passed, with {COUNT} committed and {aborted} aborted records; "

@@ -42,18 +42,14 @@ class Comparison:
     """
 
     def __init__(self, schema_format, seed, stack):
-        self.format, self.random, self.counts, self.stack = (
-            schema_format.upper(),
-            random.Random(seed),
-            collections.Counter(),
-            stack,
-        )
+        self.format = schema_format.upper()
+        self.random = random.Random(seed)
+        self.counts = collections.Counter()
+        self.stack = stack
         self.milena = self.start([TARGET / "debug/examples/schema_probe"])
         self.java = None if schema_format == "protobuf" else self.start(java_command("Oracle.java"))
-        self.registry_url, self.subjects = (
-            stack.enter_context(milena_broker())["schema_registry_url"],
-            itertools.count(),
-        )
+        self.registry_url = stack.enter_context(milena_broker())["schema_registry_url"]
+        self.subjects = itertools.count()
 
     def start(self, command):
         process = self.stack.enter_context(
@@ -117,17 +113,20 @@ def main():
     parser.add_argument("--values", type=int, default=10_000, help="the number of round trips")
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args()
+
     if args.format == "protobuf" and sys.executable != str(
         python := install("protobuf", ["protobuf==7.37.1", "grpcio-tools"])
     ):
         os.execv(python, [python, *sys.argv])
     os.environ.setdefault("MILENA", str(TARGET / "debug/milena"))
+
     with contextlib.ExitStack() as stack:
         run = Comparison(args.format, args.seed, stack)
         while (
             run.counts["round trip", "same"] + run.counts["round trip", "DIFFERENT"] < args.values
         ):
             importlib.import_module(f"compare_{args.format}").check_schema(run)
+
     for (what, outcome), count in sorted(run.counts.items()):
         print(f"{count:7}  {what}: {outcome}")
     sys.exit(any(outcome == "DIFFERENT" for _, outcome in run.counts))

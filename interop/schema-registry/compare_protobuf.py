@@ -292,16 +292,12 @@ def to_json(message):
 
 def check_schema(run):
     random = run.random
-    is_proto3, numbers = (
-        random.random() < 0.6,
-        random.sample([2, 4, 6, 8, 16, 18, 2048, 2**29 - 1], 7),
-    )
+    is_proto3 = random.random() < 0.6
+    numbers = random.sample([2, 4, 6, 8, 16, 18, 2048, 2**29 - 1], 7)
     fields = [new_field(random, is_proto3, number) for number in numbers]
     # The other version lacks the first field, and has another one instead.
-    schema, other_schema = (
-        render(is_proto3, fields[:6]),
-        render(is_proto3, [fields[6].replace("required", "optional"), *fields[1:6]]),
-    )
+    schema = render(is_proto3, fields[:6])
+    other_schema = render(is_proto3, [fields[6].replace("required", "optional"), *fields[1:6]])
     other_type, message_type = compile_schema(run, other_schema), compile_schema(run, schema)
     if not other_type or not message_type:
         return
@@ -333,10 +329,8 @@ def check_schema(run):
         ):
             run.check("bytes", ours.get("data") == expected.hex(), [schema, expected.hex(), ours])
         if text := to_json(message):
-            listed, written = (
-                '"@bytes":' in text and "a `Struct` with the key `@bytes`",
-                run.milena(schema=schema, json=text),
-            )
+            listed = '"@bytes":' in text and "a `Struct` with the key `@bytes`"
+            written = run.milena(schema=schema, json=text)
             if "FieldMask" in schema and re.search(r'[\[ ]",|,,|,"', text):
                 listed = "an empty path in a `FieldMask`"
             run.check(

@@ -53,7 +53,8 @@ KARAPACE_PACKAGES = """accept-types aiohttp aiokafka async_lru avro==1.11.3 cach
 
 def install(name, packages):
     """Returns the Python of a virtual environment with these packages."""
-    python, done = WORK / name / "bin/python", WORK / name / "complete"
+    python = WORK / name / "bin/python"
+    done = WORK / name / "complete"
     if not done.exists():
         subprocess.run([sys.executable, "-m", "venv", "--clear", WORK / name], check=True)
         subprocess.run(
@@ -88,6 +89,7 @@ def karapace(checkout, bootstrap, port):
         "WAITING_TIME_BEFORE_ACTING_AS_MASTER_MS": "200",
     }
     environment |= {f"KARAPACE_{name}": value for name, value in settings.items()}
+
     with running([python, "-m", "karapace"], env=environment) as process:
         url = f"http://127.0.0.1:{port}"
         while process.poll() is None:
@@ -148,8 +150,10 @@ def karapace_suite(args, rest):
         if args.shared or args.karapace:
             bootstrap, url = stack.enter_context(registry(args.karapace))
         else:
-            bootstrap, url = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
+            bootstrap = f"127.0.0.1:{free_port()}"
+            url = f"http://127.0.0.1:{free_port()}"
             rest = ["--new-registry-for-each-test", *rest]
+
         options = [
             "-q",
             "-n0",
@@ -205,7 +209,8 @@ def java_verdicts(pairs):
 
 
 def compare_avro_pairs(args, _):
-    generator, cases = random.Random(args.seed), []
+    generator = random.Random(args.seed)
+    cases = []
     while len(cases) < args.pairs:
         batch = [
             case for _ in range(args.pairs // 8 + 1) for case in avro_pairs.family(generator, 10)
@@ -218,7 +223,9 @@ def compare_avro_pairs(args, _):
             for case, verdict in zip(batch, verdicts, strict=True)
             if verdict != "invalid"
         ]
-    counts, subjects = dict.fromkeys(["compatible", "incompatible", "different"], 0), {}
+
+    counts = dict.fromkeys(["compatible", "incompatible", "different"], 0)
+    subjects = {}
     with registry(None) as (_, url):
         connection = http.client.HTTPConnection(url.removeprefix("http://"))
 
@@ -246,6 +253,7 @@ def compare_avro_pairs(args, _):
                 )
                 expected = "different"
             counts[expected] += 1
+
     print(f"seed {args.seed}: {counts}")
     return int(counts["different"] > 0)
 
@@ -255,10 +263,12 @@ def main():
         return Path(text).resolve(strict=True)
 
     os.environ.setdefault("MILENA", str(TARGET / "debug/milena"))
+
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     commands = parser.add_subparsers(required=True)
+
     parsers = {}
     for name, run in [
         ("python", python_suite),
@@ -280,10 +290,12 @@ def main():
     )
     parsers["serve-karapace"].add_argument("bootstrap")
     parsers["serve-karapace"].add_argument("port", type=int)
+
     pairs = commands.add_parser("avro-pairs")
     pairs.set_defaults(run=compare_avro_pairs)
     pairs.add_argument("--pairs", type=int, default=10_000)
     pairs.add_argument("--seed", type=int, default=1)
+
     args, rest = parser.parse_known_args()
     sys.exit(args.run(args, rest))
 

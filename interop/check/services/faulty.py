@@ -49,10 +49,8 @@ def commits_before_database():
 
 def commits_before_overwriting():
     """Keeps only the last order of each partition and customer, which hides an earlier loss."""
-    consumer, db = (
-        subscribe(),
-        database("result (number, customer, id, primary key (number, customer))"),
-    )
+    consumer = subscribe()
+    db = database("result (number, customer, id, primary key (number, customer))")
     for batch in batches(consumer):
         commit(consumer)
         with db:
@@ -63,11 +61,9 @@ def commits_before_overwriting():
 
 
 def audits_with_acks_1():
-    consumer, writer, audit = (
-        subscribe(),
-        Writer(),
-        Writer({"enable.idempotence": False, "acks": 1}),
-    )
+    consumer = subscribe()
+    writer = Writer()
+    audit = Writer({"enable.idempotence": False, "acks": 1})
     for batch in batches(consumer):
         writer.copy(batch)
         writer.flush()
@@ -203,10 +199,8 @@ def no_retries():
 
 def exceeds_poll_interval():
     """Keeps up with a steady feed, but needs 8 s for a backlog of 1,000 records."""
-    consumer, writer = (
-        subscribe({"max.poll.interval.ms": 6000, "session.timeout.ms": 6000}),
-        Writer(),
-    )
+    consumer = subscribe({"max.poll.interval.ms": 6000, "session.timeout.ms": 6000})
+    writer = Writer()
     for batch in batches(consumer, 1000):
         batch += [record for record in consumer.consume(1000, 0.5) if not record.error()]
         time.sleep(0.008 * len(batch))

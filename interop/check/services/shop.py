@@ -162,10 +162,8 @@ def copy_with_small_queue(drops_when_full):
             "auto.commit.interval.ms": 500,
         }
     )
-    producer, uncommitted = (
-        Writer({"queue.buffering.max.messages": 500, "linger.ms": 1}).producer,
-        collections.deque(),
-    )
+    producer = Writer({"queue.buffering.max.messages": 500, "linger.ms": 1}).producer
+    uncommitted = collections.deque()
 
     def send(record, done):
         # A busy machine can fill the queue for a moment. The faulty service waits that out, so that
@@ -204,12 +202,10 @@ def send_digests(
     """Writes one record for each customer so many seconds after the first order of a window, and at
     SIGTERM.
     """
-    consumer, writer, digests, opened_at = (
-        subscribe(),
-        Writer(),
-        collections.defaultdict(list),
-        time.monotonic(),
-    )
+    consumer = subscribe()
+    writer = Writer()
+    digests = collections.defaultdict(list)
+    opened_at = time.monotonic()
 
     def send():
         for customer, numbers in digests.items():
@@ -234,10 +230,8 @@ def write_bundles(commits_open_bundles):
     Flushes after 5 s without input.
     """
     bundles, positions, received_at = collections.defaultdict(list), {}, time.monotonic()
-    consumer, writer = (
-        subscribe(on_revoke=lambda *_: (bundles.clear(), positions.clear())),
-        Writer(),
-    )
+    consumer = subscribe(on_revoke=lambda *_: (bundles.clear(), positions.clear()))
+    writer = Writer()
 
     def send(name):
         writer.send(
@@ -268,11 +262,9 @@ def write_bundles(commits_open_bundles):
 
 def copy_through_retry_topic(checks_retry_writes):
     """Sends every twentieth order through a topic for retries, which it also reads."""
-    consumer, writer, retries = (
-        subscribe(topics=["orders", "orders.retry"]),
-        Writer(),
-        Writer({"enable.idempotence": False}),
-    )
+    consumer = subscribe(topics=["orders", "orders.retry"])
+    writer = Writer()
+    retries = Writer({"enable.idempotence": False})
     for batch in batches(consumer):
         for record in batch:
             if record.topic() == "orders" and order(record)["id"] % 20 == 19:
@@ -303,18 +295,16 @@ def read_customers(timeout):
     """Returns the region of each customer. Reads the topic up to its end, or until a poll with this
     timeout in seconds is empty.
     """
-    table, regions, finished = (
-        Consumer(
-            {
-                **SETTINGS,
-                "group.id": "unused",
-                "enable.auto.commit": False,
-                "enable.partition.eof": True,
-            }
-        ),
-        {},
-        set(),
+    table = Consumer(
+        {
+            **SETTINGS,
+            "group.id": "unused",
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+        }
     )
+    regions = {}
+    finished = set()
     table.assign([TopicPartition("customers", number, OFFSET_BEGINNING) for number in range(3)])
     while len(finished) < 3 and (record := table.poll(timeout)) is not None:
         if not record.error():

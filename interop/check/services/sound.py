@@ -120,10 +120,8 @@ def writes_avro():
         "name": "Invoice",
         "fields": [{"name": name, "type": "double"} for name in ["id", "amount", "at"]],
     }
-    url, body = (
-        os.environ["SCHEMA_REGISTRY_URL"] + "/subjects/invoices-value/versions",
-        json.dumps({"schema": json.dumps(schema)}),
-    )
+    url = os.environ["SCHEMA_REGISTRY_URL"] + "/subjects/invoices-value/versions"
+    body = json.dumps({"schema": json.dumps(schema)})
     response = urllib.request.urlopen(
         urllib.request.Request(url, body.encode(), {"content-type": "application/json"})
     )
