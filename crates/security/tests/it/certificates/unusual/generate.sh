@@ -12,30 +12,32 @@ P256="EC -pkeyopt ec_paramgen_curve:P-256"
 P521="EC -pkeyopt ec_paramgen_curve:P-521"
 # name, algorithm
 root() {
+    # shellcheck disable=SC2086 # The algorithm can have options.
     key "ca/$1" $2
     openssl req -x509 -days 36500 -key "ca/$1.key" -subj "/CN=$1" -out "ca/$1.pem"
     cat "ca/$1.pem" >>cas.pem
     : >"ca/$1.chain"
 }
-# name, key, CN, issuer, extensions, more options. Without extensions, the certificate has version
-# 1.
+# name, key, CN, issuer, extensions, more options
+# Without extensions, the certificate has version 1.
 issue() {
     echo "$5" | tr '+' '\n' >ca/extensions
+    # shellcheck disable=SC2086 # The further options are several words.
     openssl req -new -key "$2.key" -subj "/CN=$3" |
         openssl x509 -req -days 36500 -CA "ca/$4.pem" -CAkey "ca/$4.key" ${5:+-extfile ca/extensions} ${6:-} -out "$1.pem"
     cat "ca/$4.chain" >>"$1.pem"
 }
 # name, issuer, extensions, more options
 intermediate() {
-    key "ca/$1" $P256
+    key "ca/$1" EC -pkeyopt ec_paramgen_curve:P-256
     issue "ca/$1" "ca/$1" "$1" "$2" "$3" "${4:-}"
     cp "ca/$1.pem" "ca/$1.chain"
 }
 HOST=subjectAltName=DNS:localhost
 CA=basicConstraints=critical,CA:true
 
-key p256 $P256
-key p521 $P521
+key p256 EC -pkeyopt ec_paramgen_curve:P-256
+key p521 EC -pkeyopt ec_paramgen_curve:P-521
 key pss RSA-PSS
 key pss-sha384 RSA-PSS -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha384 -pkeyopt rsa_pss_keygen_saltlen:48
 key ca/rsa-1024 RSA -pkeyopt rsa_keygen_bits:1024
