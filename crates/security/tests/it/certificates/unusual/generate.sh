@@ -24,7 +24,8 @@ issue() {
     echo "$5" | tr '+' '\n' >ca/extensions
     # shellcheck disable=SC2086 # The further options are several words.
     openssl req -new -key "$2.key" -subj "/CN=$3" |
-        openssl x509 -req -days 36500 -CA "ca/$4.pem" -CAkey "ca/$4.key" ${5:+-extfile ca/extensions} ${6:-} -out "$1.pem"
+        openssl x509 -req -days 36500 -CA "ca/$4.pem" -CAkey "ca/$4.key" \
+            ${5:+-extfile ca/extensions} ${6:-} -out "$1.pem"
     cat "ca/$4.chain" >>"$1.pem"
 }
 # name, issuer, extensions, more options
@@ -39,7 +40,8 @@ CA=basicConstraints=critical,CA:true
 key p256 EC -pkeyopt ec_paramgen_curve:P-256
 key p521 EC -pkeyopt ec_paramgen_curve:P-521
 key pss RSA-PSS
-key pss-sha384 RSA-PSS -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha384 -pkeyopt rsa_pss_keygen_saltlen:48
+key pss-sha384 RSA-PSS -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha384 \
+    -pkeyopt rsa_pss_keygen_saltlen:48
 key ca/rsa-1024 RSA -pkeyopt rsa_keygen_bits:1024
 key ca/secp256k1 EC -pkeyopt ec_paramgen_curve:secp256k1
 root root "$P256"
@@ -82,17 +84,24 @@ issue secp256k1 ca/secp256k1 leaf root $HOST
 # Certificates that strict parsers refuse: the serial number is negative, zero or too long, and an
 # extension has a UUID as its OID. The file has three of them, and then their root, which is not in
 # cas.pem.
-odd() { openssl req -x509 -days 36500 -key p256.key -multivalue-rdn -addext 2.25.329800735698586629295641978511506172918=ASN1:NULL "$@"; }
+odd() {
+    openssl req -x509 -days 36500 -key p256.key -multivalue-rdn \
+        -addext 2.25.329800735698586629295641978511506172918=ASN1:NULL "$@"
+}
 odd -subj "/CN=odd_ca+O=a*b" -set_serial 0 -out ca/odd.pem
 for serial in -5 0 0x7f0102030405060708090a0b0c0d0e0f101112131415161718; do
-    odd -subj "/CN=odd+OU=a/2.5.4.5=7" -set_serial $serial -CA ca/odd.pem -CAkey p256.key -addext basicConstraints=CA:false
+    odd -subj "/CN=odd+OU=a/2.5.4.5=7" -set_serial $serial -CA ca/odd.pem -CAkey p256.key \
+        -addext basicConstraints=CA:false
 done | cat - ca/odd.pem >odd-fields.pem
 
-store() { name=$1 && shift && openssl pkcs12 -export -inkey p256.key -in ca-true.pem -out "$name.p12" "$@"; }
+store() {
+    name=$1 && shift && openssl pkcs12 -export -inkey p256.key -in ca-true.pem -out "$name.p12" "$@"
+}
 store legacy -legacy -passout pass:pässword
 store no-password -passout pass:
 store no-mac -iter 1 -nomac -passout pass:password
 store not-encrypted -keypbe NONE -certpbe NONE -macalg sha512 -passout pass:password
-keytool -importkeystore -srckeystore no-mac.p12 -srcstorepass password -destkeystore keytool.p12 -deststorepass password
+keytool -importkeystore -srckeystore no-mac.p12 -srcstorepass password -destkeystore keytool.p12 \
+    -deststorepass password
 openssl pkcs12 -export -nokeys -in cas.pem -passout pass:password -out cas.p12
 rm -r ca
