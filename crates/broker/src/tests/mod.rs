@@ -3,5 +3,3 @@
 mod broker_cluster;
 mod broker_login;
 pub(crate) mod test_cluster;
-
-use milena_test_threads as _;

@@ -21,5 +21,3 @@ mod rebalance;
 mod settings;
 mod support;
 mod transactions;
-
-use milena_test_threads as _;

@@ -38,5 +38,3 @@ mod support;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod topics;
-
-use milena_test_threads as _;

@@ -9,5 +9,3 @@ mod secured;
 mod spawning;
 mod unhealthy_brokers;
 mod without_a_runtime;
-
-use milena_test_threads as _;

@@ -10,5 +10,3 @@ mod producing;
 mod properties;
 mod security;
 mod support;
-
-use milena_test_threads as _;
