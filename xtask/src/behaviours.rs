@@ -99,18 +99,18 @@ fn with_mark(id: String, text: String) -> Line {
     }
 }
 
-/// Splits `metadata_03_new_topic` into `metadata_03` and `_new_topic`. The id has letters and two
-/// digits, followed by an underscore or the end.
+/// Splits `metadata_03_new_topic` into the id `metadata_03` and the rest, `_new_topic`.
+///
+/// An id consists of a section and a number. Numbers below ten have a leading zero, so a name such
+/// as `batch_2_is_whole` contains no id.
 fn section_of(name: &str) -> Option<(&str, &str)> {
-    let digits = name.find(|c: char| c.is_ascii_digit())?;
-    let section = name[..digits].strip_suffix('_')?;
-    let end = name[digits..]
-        .find(|c: char| !c.is_ascii_digit())
-        .map_or(name.len(), |length| digits + length);
-    let (id, rest) = name.split_at(end);
-    let whole =
-        !section.is_empty() && end - digits == 2 && (rest.is_empty() || rest.starts_with('_'));
-    whole.then_some((id, rest))
+    let number_start = name.find(|c: char| c.is_ascii_digit())?;
+    let section = name[..number_start].strip_suffix('_')?;
+    let digits = name[number_start..].bytes().take_while(u8::is_ascii_digit).count();
+    let (id, rest) = name.split_at(number_start + digits);
+
+    let ends_at_word = rest.is_empty() || rest.starts_with('_');
+    (!section.is_empty() && digits >= 2 && ends_at_word).then_some((id, rest))
 }
 
 fn tests_of(root: &Path) -> Result<Vec<Test>> {
@@ -288,6 +288,13 @@ mod tests {
         );
         assert!(report.table.contains("metadata_02        later: the cluster"), "{}", report.table);
         assert!(report.notes.contains("3 behaviours: 2 with tests, 1 later"), "{}", report.notes);
+    }
+
+    #[test]
+    fn id_with_three_digits_is_not_confused_with_its_prefix() {
+        let lines = parse_document("- **consumer_10** Ten\n- **consumer_100** Hundred\n").unwrap();
+        let tests = tests_in("a.rs", "#[test] fn consumer_100_x() { assert!(a); }").unwrap();
+        assert_eq!(Report::new(&lines, &tests).faults, ["  consumer_10 has no test: Ten"]);
     }
 
     #[test]
