@@ -3,14 +3,23 @@
 //! | to | use |
 //! |---|---|
 //! | send records | [`Producer`] |
-//! | read partitions | [`Consumer`] |
-//! | read topics as a member of a consumer group | [`GroupConsumer`] |
-//! | run a service with concurrent handlers, retries and dead letters | `GroupConsumer::process`, with the feature `processor` |
-//! | write records to a database in batches | `GroupConsumer::process_batches`, with the feature `processor` |
-//! | read topics as a queue, and acknowledge each record | [`ShareConsumer`] |
 //! | manage topics, settings, groups, transactions, ACLs, quotas and users | [`Admin`] |
-//! | find what is wrong with a cluster, also in a health check | `doctor::Doctor`, with the feature `doctor` |
-//! | use these clients without `async` | [`blocking`] |
+//! | find what is wrong with a cluster | `doctor::Doctor`, with the feature `doctor` |
+//!
+//! There are several ways to consume. Take the first one that fits:
+//!
+//! | to | use |
+//! |---|---|
+//! | write results to Kafka exactly once | [`TransactSession`](producer::TransactSession) |
+//! | write records to a database in batches | `GroupConsumer::process_batches` |
+//! | run a handler for each record, with retries and dead letters | `GroupConsumer::process` |
+//! | share a queue of jobs that need no order | [`ShareConsumer`] |
+//! | give each partition a task of its own | [`GroupConsumer::into_partitions`] |
+//! | write your own loop in a group | [`GroupConsumer::poll`] or [`GroupConsumer::stream`] |
+//! | read chosen partitions without a group | [`Consumer::poll`] or [`Consumer::stream`] |
+//! | do without `async` | [`blocking`] |
+//!
+//! Most services want `process` or `process_batches`, which need the feature `processor`.
 //!
 //! # Produce
 //!
