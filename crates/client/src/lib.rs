@@ -177,6 +177,8 @@
 //! to the partitions that Java's client selects. See [`ProducerBuilder::key_partitioner`] to keep
 //! those of librdkafka.
 #![deny(unsafe_code)]
+// With this, the API reference marks each item that needs a feature.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod admin;
 pub mod blocking;

@@ -13,6 +13,8 @@
 //! has the details.
 //!
 #![doc = include_str!("../reference.md")]
+// With this, the API reference marks each item that needs a feature.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(
     not(feature = "server"),
     allow(
