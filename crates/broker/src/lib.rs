@@ -87,7 +87,6 @@ pub use cluster::{
 pub use configs::BrokerConfig;
 pub use error::BrokerError;
 pub use faults::{FaultGuard, Intercept, InterceptAction};
-pub use milena_protocol as protocol;
 
 /// The parts of a [`BrokerConfig`]. Most settings can also be changed by their Kafka names, with
 /// [`BrokerConfig::set`].
@@ -121,6 +120,17 @@ pub mod internal {
     };
     pub use crate::faults::MockedPartition;
     pub use crate::faults::journal::RequestCounts;
+}
+
+/// The parts of Kafka's protocol that an [`Intercept`] needs.
+///
+/// [`ApiKey`](protocol::ApiKey) and [`ErrorCode`](protocol::ErrorCode) are stable.
+/// [`unstable`](protocol::unstable) has the requests and responses for [`InterceptAction::respond`]
+/// and [`InterceptAction::change`]. They are generated from Kafka's schemas and get new fields with
+/// most releases of Kafka, so **any release of this crate may change them**.
+pub mod protocol {
+    pub use milena_protocol as unstable;
+    pub use milena_protocol::{ApiKey, ErrorCode};
 }
 
 /// Certificates and client settings for tests with TLS and SASL.

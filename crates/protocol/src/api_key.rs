@@ -17,6 +17,8 @@ pub(crate) struct ApiFacts {
     pub(crate) flexible: Option<i16>,
 }
 
+// `milena-broker` exports this type as a part of its stable API. The hidden methods are exempt,
+// because they return a type that it does not export.
 impl ApiKey {
     /// Kafka's name of the API, such as `Produce`.
     pub fn name(self) -> &'static str {
@@ -25,12 +27,14 @@ impl ApiKey {
 
     /// All versions in the schemas. This crate can encode and decode them, if it has the messages
     /// of the API.
+    #[doc(hidden)]
     pub fn valid_versions(self) -> VersionRange {
         self.facts().valid
     }
 
     /// The stable versions, which a broker should advertise. The highest version can be unstable
     /// (`latestVersionUnstable` in its schema).
+    #[doc(hidden)]
     pub fn stable_versions(self) -> VersionRange {
         let ApiFacts { valid, latest_unstable, .. } = self.facts();
         VersionRange::new(valid.min, valid.max - i16::from(latest_unstable))

@@ -250,6 +250,9 @@ impl InterceptAction {
 
     /// Responds with the result of `response`, without handling the request. A produce request with
     /// acks=0 gets no response.
+    ///
+    /// `R` is a message from [`protocol::unstable`](crate::protocol::unstable), which any release
+    /// may change.
     #[must_use]
     pub fn respond<R: Request>(
         response: impl Fn(&R) -> R::Response + Send + Sync + 'static,
@@ -258,6 +261,9 @@ impl InterceptAction {
     }
 
     /// Handles the request, and passes the response to `change` before sending it.
+    ///
+    /// `R` is a message from [`protocol::unstable`](crate::protocol::unstable), which any release
+    /// may change.
     #[must_use]
     pub fn change<R: Request>(change: impl Fn(&mut R::Response) + Send + Sync + 'static) -> Self {
         let change: ChangeResponse = Arc::new(move |frame, call| {

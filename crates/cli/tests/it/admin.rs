@@ -3,7 +3,7 @@
 
 use milena::{Producer, Record};
 use milena_broker::protocol::ApiKey;
-use milena_broker::protocol::messages::ListTransactionsRequest;
+use milena_broker::protocol::unstable::messages::ListTransactionsRequest;
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 use rustix::process::Signal;
 use serde_json::{Value, json};

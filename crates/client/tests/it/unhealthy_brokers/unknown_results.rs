@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use milena::Producer;
-use milena_broker::protocol::messages::ProduceRequest;
+use milena_broker::protocol::unstable::messages::ProduceRequest;
 use milena_broker::protocol::{ApiKey, ErrorCode};
 use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
 
