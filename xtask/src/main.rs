@@ -15,7 +15,7 @@ mod tidy;
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "Code generation and checks of the repository")]
 enum Command {
-    /// Checks that `milena` exports every type that its public signatures name.
+    /// Checks that `milena` and `milena-broker` export every type that their signatures name.
     Api,
     /// Writes crates/protocol/src/messages/generated from Kafka's message schemas.
     Codegen(codegen::Args),
@@ -31,6 +31,9 @@ enum Command {
     /// Runs all long checks on the current commit, and writes target/qualify/report.md. An
     /// interrupted run continues where it has stopped.
     Qualify(qualify::Args),
+    /// Checks that the version fits the changes to the types that `milena` and `milena-broker`
+    /// re-export from internal crates. Needs cargo-semver-checks.
+    Semver(public_api::semver::Args),
     /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in
     /// tests, links, dependencies between crates, import cycles, C code in the default build.
     Tidy,
@@ -38,12 +41,13 @@ enum Command {
 
 fn main() -> std::process::ExitCode {
     let outcome = match Command::parse() {
-        Command::Api => public_api::run(),
+        Command::Api => public_api::signatures::run(),
         Command::Codegen(args) => codegen::run(&args),
         Command::Behaviours => behaviours::run(),
         Command::Packages(args) => packages::run(&args),
         Command::Planted(args) => planted::run(&args),
         Command::Qualify(args) => qualify::run(&args),
+        Command::Semver(args) => public_api::semver::run(&args),
         Command::Tidy => tidy::run(),
     };
     match outcome {
