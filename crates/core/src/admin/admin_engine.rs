@@ -45,6 +45,7 @@ pub enum Verdict {
 /// When a request is repeated before its deadline.
 pub struct RetryPolicy {
     classify: Box<dyn FnMut(&Response) -> Verdict + Send>,
+    /// Whether a request is repeated after a lost connection or a request timeout.
     lost: bool,
 }
 
@@ -152,6 +153,7 @@ impl AdminHandle {
         let ItemCall { keys, handler, .. } = call;
         let ids = check_unique(&keys).map(|()| sorted_ids(&keys));
         let limits = CallLimits { options, max_retries: self.max_retries, started_at, deadline };
+
         PendingItems::new(keys, self.submit_driver(handler, ids, limits))
     }
 
@@ -208,11 +210,13 @@ impl AdminEngine {
         let mut config = config.clone();
         config.allow_auto_create_topics = Some(false);
         config.max_in_flight = IN_FLIGHT_MAX;
+
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
         let (queue, submissions) = CallQueue::bounded(client.signal(), REQUESTS_MAX);
         let requests =
             AdminRequests { submissions, calls: BTreeMap::new(), api_drivers: Vec::new() };
         let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
+
         (engine, AdminHandle { queue, client, max_retries: u32::MAX })
     }
 }
@@ -239,6 +243,7 @@ impl RequestManager<()> for AdminRequests {
         for (token, _) in self.calls.extract_if(.., is_abandoned) {
             turn.client.cancel(token);
         }
+
         for submission in self.submissions.drain() {
             match submission {
                 Submission::Request(target, request, call) => {
@@ -247,12 +252,16 @@ impl RequestManager<()> for AdminRequests {
                 Submission::Items(driver) => self.api_drivers.push(driver),
             }
         }
+
         let mut poll_at = Instant::FAR_FUTURE;
         self.api_drivers.retain_mut(|driver| {
             let next_at = driver.poll(turn.client, turn.now);
-            poll_at = next_at.map_or(poll_at, |at| poll_at.min(at));
+            if let Some(next_at) = next_at {
+                poll_at = poll_at.min(next_at);
+            }
             next_at.is_some()
         });
+
         poll_at
     }
 
@@ -263,17 +272,20 @@ impl RequestManager<()> for AdminRequests {
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ()>) {
         let token = completion.token;
         let Some(call) = self.calls.get_mut(&token) else {
-            return self
-                .api_drivers
-                .iter_mut()
-                .for_each(|driver| driver.handle_completion(&completion, turn.client, turn.now));
+            // The request belongs to a call with items. The other drivers ignore it.
+            for driver in &mut self.api_drivers {
+                driver.handle_completion(&completion, turn.client, turn.now);
+            }
+            return;
         };
+
         if let Ok(response) = &completion.result
             && let Verdict::Retry(code) = call.policy.classify_response(response)
             && completion.can_retry()
         {
             return turn.client.retry(completion, code, turn.now);
         }
+
         if let Some(mut call) = self.calls.remove(&token) {
             let cluster = turn.client.metadata.cluster();
             call.slot.complete(

@@ -37,6 +37,9 @@ const TRANSIENT_ERRORS: [ErrorCode; 4] = [
     ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode::COORDINATOR_NOT_AVAILABLE,
 ];
+
+/// Added to the error of a repeated change. For example, a topic may "already exist" only because
+/// the first attempt has created it.
 const REPETITION: &str =
     "the request was repeated after a lost response: the first attempt may have made this change";
 
@@ -49,10 +52,10 @@ const METADATA_WITHOUT_CREATION: i16 = 4;
 pub(super) struct AdminApiDriver {
     handler: AdminApiHandler,
     limits: CallLimits,
-    /// The batches that are in a retry backoff, each with the time at which it ends.
-    unsent: Vec<(Instant, Batch)>,
-    /// The batches that were submitted to the client core, each with the time of its next check.
-    submitted: BTreeMap<RequestToken, (Instant, Batch)>,
+    /// The batches that wait for the next poll, or for the end of a retry backoff.
+    unsent: Vec<UnsentBatch>,
+    /// The batches that were submitted to the client core.
+    submitted: BTreeMap<RequestToken, SubmittedBatch>,
     /// By [`ItemId`].
     results: ParsedItems,
     slot: Slot<CallResults>,
@@ -83,6 +86,20 @@ struct Batch {
     source: Option<NodeId>,
 }
 
+#[derive(Debug)]
+struct UnsentBatch {
+    send_at: Instant,
+    batch: Batch,
+}
+
+#[derive(Debug)]
+struct SubmittedBatch {
+    /// When the driver next checks whether the broker can still answer.
+    check_at: Instant,
+    batch: Batch,
+}
+
+/// Which request the items of a batch need next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Step {
     stage: Stage,
@@ -91,8 +108,11 @@ struct Step {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
+    /// Ask any broker which broker is responsible for the items.
     Lookup,
+    /// Send the call's own request to any broker.
     AnyBroker,
+    /// Send the call's own request to the broker that the lookup has found.
     Broker(NodeId),
 }
 
@@ -133,7 +153,7 @@ impl AdminApiDriver {
         let mut unsent = Vec::new();
         for stage in [Stage::Lookup, Stage::AnyBroker] {
             let step = Step { stage, form: RequestForm::Preferred };
-            let begins_here = |id: &ItemId| Step::first(&handler.items[id.0].0) == step;
+            let begins_here = |id: &ItemId| Step::first(&handler.items[id.0].target) == step;
             let batch = Batch {
                 ids: ids.iter().copied().filter(begins_here).collect(),
                 step,
@@ -144,9 +164,10 @@ impl AdminApiDriver {
                 source: None,
             };
             if !batch.ids.is_empty() {
-                unsent.push((limits.started_at, batch));
+                unsent.push(UnsentBatch { send_at: limits.started_at, batch });
             }
         }
+
         let results = same_for_all(ids, None);
         Self { handler, limits, unsent, submitted: BTreeMap::new(), results, slot }
     }
@@ -158,31 +179,36 @@ impl AdminApiDriver {
             self.submitted.keys().for_each(|token| client.cancel(*token));
             return None;
         }
+
         self.skip_unreachable_brokers(client, now);
         self.take_back_from_dead_brokers(client, now);
-        for (send_at, batch) in std::mem::take(&mut self.unsent) {
+
+        for unsent in std::mem::take(&mut self.unsent) {
             // At the deadline, the client core fails the request without sending it.
-            if now >= send_at.min(self.limits.deadline) {
-                self.submit(batch, client, now);
+            if now >= unsent.send_at.min(self.limits.deadline) {
+                self.submit(unsent.batch, client, now);
             } else {
-                self.unsent.push((send_at, batch));
+                self.unsent.push(unsent);
             }
         }
-        let next_at = self
-            .unsent
-            .iter()
-            .chain(self.submitted.values())
-            .map(|(at, _)| self.limits.deadline.min(*at))
-            .min();
-        if next_at.is_none() {
-            let cluster = client.metadata.cluster();
-            let results = self.results.drain(..).zip(&self.handler.items);
-            let results = results.map(|(result, (_, subject))| {
-                Some(result?.map_err(|error| subject.error(error, cluster)))
-            });
-            self.slot.complete(Ok(results.collect()));
-        }
-        next_at
+
+        let send_times = self.unsent.iter().map(|unsent| unsent.send_at);
+        let check_times = self.submitted.values().map(|submitted| submitted.check_at);
+        let Some(next_at) = send_times.chain(check_times).min() else {
+            self.complete_call(client);
+            return None;
+        };
+        Some(self.limits.deadline.min(next_at))
+    }
+
+    /// Hands the results of all items to the caller.
+    fn complete_call(&mut self, client: &ClientCore) {
+        let cluster = client.metadata.cluster();
+        let results = self.results.drain(..).zip(&self.handler.items);
+        let results = results.map(|(result, item)| {
+            Some(result?.map_err(|error| item.subject.error(error, cluster)))
+        });
+        self.slot.complete(Ok(results.collect()));
     }
 
     /// Handles a completion, if the request belongs to this call.
@@ -192,7 +218,7 @@ impl AdminApiDriver {
         client: &mut ClientCore,
         now: Instant,
     ) {
-        if let Some((_, batch)) = self.submitted.get_mut(&completion.token)
+        if let Some(SubmittedBatch { batch, .. }) = self.submitted.get_mut(&completion.token)
             && !matches!(batch.step.stage, Stage::Broker(_))
         {
             batch.source = completion.node.map(|node| node.id);
@@ -201,7 +227,7 @@ impl AdminApiDriver {
     }
 
     fn target(&self, id: ItemId) -> &Target {
-        &self.handler.items[id.0].0
+        &self.handler.items[id.0].target
     }
 
     fn targets(&self, batch: &Batch) -> Vec<&Target> {
@@ -209,16 +235,19 @@ impl AdminApiDriver {
     }
 
     fn codec(&self, form: RequestForm) -> &ItemCodec {
-        let fallback = self.handler.fallback.as_ref().filter(|_| form == RequestForm::Fallback);
-        fallback.unwrap_or(&self.handler.preferred)
+        match &self.handler.fallback {
+            Some(fallback) if form == RequestForm::Fallback => fallback,
+            _ => &self.handler.preferred,
+        }
     }
 
     fn submit(&mut self, mut batch: Batch, client: &mut ClientCore, now: Instant) {
-        let Step { stage, form } = batch.step;
         let time_left = self.limits.deadline.max(now) - now;
         let mut options = self.limits.options;
         options.timeout_ms =
             options.timeout_ms.min(time_left.as_millis().try_into().unwrap_or(i32::MAX));
+
+        let Step { stage, form } = batch.step;
         let (target, request) = match stage {
             Stage::Lookup => (Target::Any, build_lookup(&self.targets(&batch))),
             Stage::AnyBroker => (Target::Any, (self.codec(form).build)(&batch.ids, options)),
@@ -226,37 +255,47 @@ impl AdminApiDriver {
                 (Target::Node(node), (self.codec(form).build)(&batch.ids, options))
             }
         };
-        // This is a retry, so the broker that answered last time may have stale metadata.
-        if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0)
+
+        // On a retry, prefer another broker: the one that answered last time may have stale
+        // metadata.
+        if target == Target::Any
+            && batch.failures > 0
+            && let Some(source) = batch.source.take()
         {
             client.network.deprioritize(source, now);
         }
+
         let mut request = UnsentRequest::new(request, self.limits.deadline);
         request.hedge_after = request.may_repeat.then_some(CHECK_INTERVAL);
         batch.is_change = !request.may_repeat;
         let token = client.submit(target, request, now);
+
+        // A call that can do without this broker checks it early enough to end before the deadline.
         let mut interval = CHECK_INTERVAL;
         if self.handler.skips_unreachable_brokers {
             interval = interval.min(time_left / 2);
         }
-        self.submitted.insert(token, (now + interval, batch));
+        self.submitted.insert(token, SubmittedBatch { check_at: now + interval, batch });
     }
 
     /// Fails the items whose broker is unreachable when their check is due, if the call can succeed
     /// without them (behaviour metadata_67).
     fn skip_unreachable_brokers(&mut self, client: &mut ClientCore, now: Instant) {
-        if !self.handler.skips_unreachable_brokers
-            || !self.results.iter().flatten().any(Result::is_ok)
-        {
+        if !self.handler.skips_unreachable_brokers {
             return;
         }
-        self.submitted.retain(|token, (check_at, batch)| {
+        let has_successful_item = self.results.iter().flatten().any(Result::is_ok);
+        if !has_successful_item {
+            return;
+        }
+
+        self.submitted.retain(|token, SubmittedBatch { check_at, batch }| {
             let Stage::Broker(node) = batch.step.stage else { return true };
-            let Some(reason) =
-                client.network.unavailability(node, now).filter(|_| now >= *check_at)
-            else {
+            let Some(reason) = client.network.unavailability(node, now) else { return true };
+            if now < *check_at {
                 return true;
-            };
+            }
+
             client.cancel(*token);
             let failure = RequestFailure::Disconnected {
                 node_address: format!("broker {node}").into(),
@@ -273,11 +312,12 @@ impl AdminApiDriver {
     /// that is only slow keeps its request.
     fn take_back_from_dead_brokers(&mut self, client: &mut ClientCore, now: Instant) {
         let mut dead = Vec::new();
-        for (token, (check_at, batch)) in self.submitted.iter_mut() {
+        for (token, SubmittedBatch { check_at, batch }) in self.submitted.iter_mut() {
             let is_due = now >= *check_at;
             if is_due {
                 *check_at = now + CHECK_INTERVAL;
             }
+
             let Stage::Broker(node) = batch.step.stage else { continue };
             let has_left = is_due
                 && client.metadata.cluster().node(node).is_none()
@@ -293,6 +333,7 @@ impl AdminApiDriver {
                 client.metadata.request_update(RefreshReason::Unresponsive(node));
             }
         }
+
         for (token, node) in dead {
             client.cancel(token);
             let reason = client
@@ -314,17 +355,11 @@ impl AdminApiDriver {
         client: &mut ClientCore,
         now: Instant,
     ) {
-        let Some((_, batch)) = self.submitted.remove(&token) else { return };
+        let Some(SubmittedBatch { batch, .. }) = self.submitted.remove(&token) else { return };
+        let parsed = self.parse_items(&batch, result);
+
+        // Items with the same next step share a request.
         let mut next: BTreeMap<NextStep, Vec<ItemId>> = BTreeMap::new();
-        let parse = |response| match batch.step.stage {
-            Stage::Lookup => parse_lookup(&self.targets(&batch), response),
-            _ => (self.codec(batch.step.form).parse)(&batch.ids, response),
-        };
-        let parsed = result
-            .map_err(Clone::clone)
-            .and_then(|response| parse(response).map_err(RequestFailure::Malformed));
-        let parsed =
-            parsed.unwrap_or_else(|failure| same_for_all(&batch.ids, Some(&failure.into())));
         for (&id, result) in batch.ids.iter().zip(parsed) {
             match result {
                 // The response has left the item out.
@@ -348,31 +383,55 @@ impl AdminApiDriver {
                 },
             }
         }
+
         for (step, ids) in next {
             match step {
-                NextStep::Send(step) => {
-                    let items_max = match (step.stage, step.form) {
-                        (Stage::Lookup, RequestForm::Preferred) => usize::MAX,
-                        (Stage::Lookup, RequestForm::Fallback) => 1,
-                        (_, form) => self.codec(form).items_max,
-                    };
-                    for ids in ids.chunks(items_max) {
-                        let last_error = batch.last_error.clone();
-                        self.unsent
-                            .push((now, Batch { ids: ids.to_vec(), step, last_error, ..batch }));
-                    }
-                }
+                NextStep::Send(step) => self.queue_step(&batch, &ids, step, now),
                 NextStep::Retry(step, error) => {
-                    let retry_at = now + client.backoff().after(batch.failures);
+                    let send_at = now + client.backoff().after(batch.failures);
                     let failures = batch.failures + 1;
                     let last_error = Some(error.into());
                     let is_repeated = batch.is_repeated || (batch.is_change && result.is_err());
-                    self.unsent.push((
-                        retry_at,
-                        Batch { ids, step, failures, last_error, is_repeated, ..batch },
-                    ));
+                    let batch = Batch { ids, step, failures, last_error, is_repeated, ..batch };
+                    self.unsent.push(UnsentBatch { send_at, batch });
                 }
             }
+        }
+    }
+
+    /// Returns the result of each item of a batch. Without a readable response, all items have the
+    /// same error.
+    fn parse_items(
+        &self,
+        batch: &Batch,
+        result: Result<&Response, &RequestFailure>,
+    ) -> ParsedItems {
+        let fail_all = |failure: RequestFailure| same_for_all(&batch.ids, Some(&failure.into()));
+        let response = match result {
+            Ok(response) => response,
+            Err(failure) => return fail_all(failure.clone()),
+        };
+
+        let parsed = match batch.step.stage {
+            Stage::Lookup => parse_lookup(&self.targets(batch), response),
+            _ => (self.codec(batch.step.form).parse)(&batch.ids, response),
+        };
+        parsed.unwrap_or_else(|error| fail_all(RequestFailure::Malformed(error)))
+    }
+
+    /// Queues the next step for some items of the batch `previous`, in as many requests as needed.
+    fn queue_step(&mut self, previous: &Batch, ids: &[ItemId], step: Step, now: Instant) {
+        let items_max = match (step.stage, step.form) {
+            (Stage::Lookup, RequestForm::Preferred) => usize::MAX,
+            // Old versions of FindCoordinator have room for only one key.
+            (Stage::Lookup, RequestForm::Fallback) => 1,
+            (_, form) => self.codec(form).items_max,
+        };
+
+        for ids in ids.chunks(items_max) {
+            let last_error = previous.last_error.clone();
+            let batch = Batch { ids: ids.to_vec(), step, last_error, ..*previous };
+            self.unsent.push(UnsentBatch { send_at: now, batch });
         }
     }
 
@@ -380,6 +439,7 @@ impl AdminApiDriver {
     fn step_after(&self, batch: &Batch, id: ItemId, error: &ItemError) -> Option<NextStep> {
         let target = self.target(id);
         let is_lookup = batch.step.stage == Stage::Lookup;
+
         let has_fallback = if is_lookup {
             matches!(target, Target::Coordinator(_))
         } else {
@@ -394,6 +454,7 @@ impl AdminApiDriver {
         if needs_fallback && batch.step.form == RequestForm::Preferred && has_fallback {
             return Some(NextStep::Send(Step { form: RequestForm::Fallback, ..batch.step }));
         }
+
         let has_short_retry = batch.failures < SHORT_RETRIES;
         let is_retriable = match error {
             ItemError::Refused { code, .. } => match (*code, target) {
@@ -410,8 +471,12 @@ impl AdminApiDriver {
             ) => has_short_retry || !matches!(target, Target::Node(_)),
             ItemError::Request(_) => false,
         };
-        (is_retriable && batch.failures < self.limits.max_retries)
-            .then(|| NextStep::Retry(Step::first(target), error.to_string()))
+        if !is_retriable || batch.failures >= self.limits.max_retries {
+            return None;
+        }
+
+        // The item may have moved to another broker, so a retry starts with the lookup again.
+        Some(NextStep::Retry(Step::first(target), error.to_string()))
     }
 
     fn time_out(&mut self, id: ItemId, cause: &Arc<str>, now: Instant) {
@@ -442,6 +507,7 @@ struct FoundBroker(NodeId);
 pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataRequest> {
     let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
     let topics = topics.map(|names| names.into_iter().map(topic).collect());
+
     Versioned::new(MetadataRequest {
         topics,
         allow_auto_topic_creation: false,
@@ -456,6 +522,7 @@ pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataReques
 fn build_lookup(targets: &[&Target]) -> SharedRequest {
     let names: BTreeSet<_> = targets.iter().copied().filter_map(name_of).collect();
     let names = names.into_iter().map(str::to_owned).collect();
+
     match targets {
         [Target::Coordinator(first), ..] => {
             SharedRequest(Arc::new(FindCoordinators(first.coordinator_type, names)))
@@ -470,6 +537,7 @@ fn parse_lookup(targets: &[&Target], response: &Response) -> Result<ParsedItems,
         [Target::Coordinator(_), ..] => find_coordinators(targets, response)?,
         _ => find_in_metadata(targets, &response.decode::<MetadataRequest>()?),
     };
+
     Ok(nodes
         .into_iter()
         .map(|node| Some(node.map(|id| Box::new(FoundBroker(id)) as AnyValue)))
@@ -483,6 +551,7 @@ fn find_coordinators(
     let all = coordinators_in(response.decode::<FindCoordinatorRequest>()?, response.version);
     let by_name: BTreeMap<_, _> =
         all.iter().map(|found| (Some(found.key.as_str()), found)).collect();
+
     let find = |target| {
         let found = if response.version < FIND_WITH_KEYS {
             all.first()
@@ -492,6 +561,7 @@ fn find_coordinators(
         let found = found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         ItemError::check(found.error_code, found.error_message.clone()).map(|()| found.node_id)
     };
+
     Ok(targets.iter().copied().map(find).collect())
 }
 
@@ -513,17 +583,21 @@ fn find_in_metadata(
             topic.partitions.iter().map(|info| (info.partition_index, info.leader_id)).collect();
         topics.insert(topic.name.as_deref().unwrap_or_default(), (topic.error_code, leaders));
     }
+
     let find_broker = |id, code, message: &str| {
-        let exists = metadata.brokers.iter().any(|broker| broker.node_id == id);
-        exists
-            .then_some(id)
-            .ok_or_else(|| ItemError::Refused { code, message: Some(message.to_owned()) })
+        if metadata.brokers.iter().any(|broker| broker.node_id == id) {
+            Ok(id)
+        } else {
+            Err(ItemError::Refused { code, message: Some(message.to_owned()) })
+        }
     };
+
     let find = |target: &Target| match target {
         Target::Leader { topic, partition } => {
             let (code, leaders) =
                 topics.get(&**topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             ItemError::check(*code, None)?;
+
             let leader = *leaders.get(partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             if leader < 0 { Err(ErrorCode::LEADER_NOT_AVAILABLE.into()) } else { Ok(leader) }
         }
@@ -538,5 +612,6 @@ fn find_in_metadata(
             "the cluster has no controller",
         ),
     };
+
     targets.iter().copied().map(find).collect()
 }

@@ -119,28 +119,31 @@ pub fn list_offsets(
 pub fn list_group_offsets(
     groups: Vec<String>,
 ) -> ItemCall<String, BTreeMap<TopicPartition, OffsetAndMetadata>> {
+    // A partition with an error, or without a committed offset, is left out.
     let only_committed = |fetched: Result<FetchedOffsets, ErrorCode>| {
-        Ok(fetched?
-            .into_iter()
-            .filter_map(|(partition, offset)| Some((partition, offset.ok()??)))
-            .collect())
+        let committed = fetched?.into_iter().filter_map(|(partition, offset)| match offset {
+            Ok(Some(offset)) => Some((partition, offset)),
+            Ok(None) | Err(_) => None,
+        });
+        Ok(committed.collect())
     };
+
     ItemCall::new(
         ItemRoute::group_coordinators(),
         groups,
         |groups, _| FetchOffsets::of_groups(groups),
         move |_, response| {
             let results = response.groups.into_iter().map(move |group| {
-                (
-                    group.group_id.clone(),
-                    only_committed(offsets_of_group(group, &TopicIds::default())),
-                )
+                let group_id = group.group_id.clone();
+                (group_id, only_committed(offsets_of_group(group, &TopicIds::default())))
             });
             Ok(results)
         },
     )
     .fallback(
         &[],
+        // Before version 8, OffsetFetch takes only one group. So `group` has one element, and
+        // `concat` returns it.
         |group, _| FetchOffsets::of_one_group(group.concat()),
         move |group, response| {
             Ok(only_item(group, only_committed(committed_offsets(response, &TopicIds::default()))))
@@ -155,15 +158,18 @@ pub fn alter_group_offsets(
     offsets: &[(TopicPartition, OffsetAndMetadata)],
 ) -> OffsetWrite {
     let offsets: BTreeMap<_, _> = offsets.iter().cloned().collect();
+
     ItemCall::new(
         ItemRoute::group_coordinators(),
         [group.to_owned()],
         move |group, _| {
+            // The call has only one item, so `concat` returns the group's id.
             let request = OffsetCommitRequest { group_id: group.concat(), ..Default::default() };
             commit_request(request, offsets.iter(), &TopicIds::default())
         },
         |group, response| {
             let topic_ids = TopicIds::default();
+
             // The response has no field for an error of the whole group. It repeats such an error
             // for each partition.
             let codes = commit_results(response, &topic_ids).map(|(partition, code)| match code {
@@ -186,6 +192,7 @@ pub fn alter_group_offsets(
 pub fn delete_group_offsets(group: &str, partitions: &[TopicPartition]) -> OffsetWrite {
     let mut partitions = partitions.to_vec();
     partitions.sort();
+
     ItemCall::new(
         ItemRoute::group_coordinators(),
         [group.to_owned()],
@@ -199,6 +206,7 @@ pub fn delete_group_offsets(group: &str, partitions: &[TopicPartition]) -> Offse
         },
         |group, response| {
             ItemError::check(response.error_code, None)?;
+
             let codes = response.topics.into_iter().flat_map(|topic| {
                 of_topic(topic.name, topic.partitions, |entry| {
                     (entry.partition_index, entry.error_code)

@@ -12,8 +12,10 @@ use std::task::{Context, Poll};
 
 use milena_protocol::{DecodeError, ErrorCode, Message, Request};
 
-use super::items::{ItemError, ItemId, ItemResults, ItemRoute, Subject, or_incomplete, place_of};
-use crate::client::{Pending, Target};
+use super::items::{
+    ItemError, ItemId, ItemResults, ItemRoute, RoutedItem, or_incomplete, place_of,
+};
+use crate::client::Pending;
 use crate::cluster::NodeId;
 use crate::error::Result;
 use crate::network::{Response, SharedRequest, TypedRequest};
@@ -64,9 +66,10 @@ pub(super) struct ItemCodec {
 /// An [`ItemCall`] without its types. Kafka: `AdminApiHandler`.
 pub(super) struct AdminApiHandler {
     /// By [`ItemId`].
-    pub(super) items: Vec<(Target, Subject)>,
+    pub(super) items: Vec<RoutedItem>,
     pub(super) preferred: ItemCodec,
     pub(super) fallback: Option<ItemCodec>,
+    /// The errors after which an item is tried with the fallback.
     pub(super) fallback_errors: &'static [ErrorCode],
     pub(super) skips_unreachable_brokers: bool,
 }
@@ -134,7 +137,8 @@ impl<K: Clone + Ord + Send + Sync + 'static, V: Send + 'static> ItemCall<K, V> {
     /// Sends one request for each item. After [`fallback`](Self::fallback), this applies only to
     /// the fallback.
     pub fn one_item_per_request(mut self) -> Self {
-        self.handler.fallback.as_mut().unwrap_or(&mut self.handler.preferred).items_max = 1;
+        let codec = self.handler.fallback.as_mut().unwrap_or(&mut self.handler.preferred);
+        codec.items_max = 1;
         self
     }
 
@@ -169,6 +173,7 @@ impl<K: Clone + Ord + Send + Sync + 'static, V: Send + 'static> ItemCall<K, V> {
                 Err(error) => same_for_all(ids, Some(&error)),
             })
         });
+
         ItemCodec { build, parse, items_max: usize::MAX }
     }
 }

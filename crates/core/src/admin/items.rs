@@ -80,6 +80,7 @@ impl Subject {
             ItemError::Refused { code, .. } => Error::of_code(code, error),
             ItemError::Request(failure) => Error::from_failure(failure, cluster),
         };
+
         match self {
             Self::Topic(topic) => {
                 error.context(format!("topic `{topic}`")).in_topic(&topic.as_str().into())
@@ -88,6 +89,13 @@ impl Subject {
             Self::Other(name) => error.context(name),
         }
     }
+}
+
+/// One item of a call, after its [`ItemRoute`] was applied.
+#[derive(Debug)]
+pub(super) struct RoutedItem {
+    pub(super) target: Target,
+    pub(super) subject: Subject,
 }
 
 /// The broker of each item, and the item's name in errors.
@@ -107,8 +115,12 @@ impl<K: Clone> ItemRoute<K> {
         Self::new(move |_| target.clone(), subject)
     }
 
-    pub(super) fn apply(self, keys: &[K]) -> Vec<(Target, Subject)> {
-        keys.iter().map(|key| ((self.target)(key), (self.subject)(key.clone()))).collect()
+    pub(super) fn apply(self, keys: &[K]) -> Vec<RoutedItem> {
+        let route = |key: &K| RoutedItem {
+            target: (self.target)(key),
+            subject: (self.subject)(key.clone()),
+        };
+        keys.iter().map(route).collect()
     }
 }
 
@@ -160,9 +172,13 @@ pub(super) fn sorted_ids<K: Ord>(keys: &[K]) -> Vec<ItemId> {
 /// # Errors
 /// The text names the first item that is repeated.
 pub fn check_unique<K: Ord + Display>(keys: &[K]) -> Result<()> {
+    // Equal keys are neighbours in the sorted order, and the second one is the repetition.
     let ids = sorted_ids(keys);
-    let repeated =
-        ids.windows(2).filter(|pair| keys[pair[0].0] == keys[pair[1].0]).map(|pair| pair[1].0);
+    let repeated = ids.windows(2).filter_map(|pair| match *pair {
+        [ItemId(earlier), ItemId(later)] if keys[earlier] == keys[later] => Some(later),
+        _ => None,
+    });
+
     let Some(first) = repeated.min() else { return Ok(()) };
     Err(Error::new(ErrorKind::Refused, format!("the call names `{}` twice", keys[first])))
 }
@@ -174,11 +190,13 @@ pub fn in_order<K: Ord + Display, V>(
 ) -> Vec<(K, Result<V>)> {
     let ids = sorted_ids(&keys);
     let mut found: Vec<_> = keys.iter().map(|_| None).collect();
+
     for (key, result) in results {
         if let Some(place) = place_of(&key, &ids, &keys) {
             found[ids[place].0].get_or_insert(result);
         }
     }
+
     keys.into_iter().zip(found).map(|(key, result)| or_incomplete(key, result)).collect()
 }
 
