@@ -55,13 +55,17 @@ impl From<TransactionError> for Error {
         let of_failure = |failure: &TransactionFailure| {
             let kind = match failure.code {
                 Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT) => ErrorKind::Config,
-                code => code.map_or(ErrorKind::Closed, ErrorKind::of),
+                Some(code) => ErrorKind::of(code),
+                None => ErrorKind::Closed,
             };
-            failure
-                .partition
-                .iter()
-                .fold(Self::new(kind, error.clone()).with_code(failure.code), Self::at)
+
+            let converted = Self::new(kind, error.clone()).with_code(failure.code);
+            match &failure.partition {
+                Some(partition) => converted.at(partition),
+                None => converted,
+            }
         };
+
         match &error {
             TransactionError::WrongState { .. } => Self::new(ErrorKind::Refused, error),
             TransactionError::TimedOut { .. } => {
@@ -117,7 +121,10 @@ impl TransactionFailure {
 
     pub(super) fn of_record(partition: TopicPartition, error: &ProduceError) -> Self {
         let code = error.code();
-        let is_temporary = code.map_or(error.is_retriable(), is_temporary);
+        let is_temporary = match code {
+            Some(code) => is_temporary(code),
+            None => error.is_retriable(),
+        };
         Self { text: error.to_string().into(), code, partition: Some(partition), is_temporary }
     }
 }
@@ -127,6 +134,7 @@ pub(super) fn is_always_fatal(code: ErrorCode, settings: &TransactionSettings) -
     if code == ErrorCode::INVALID_PRODUCER_ID_MAPPING {
         return !settings.survives_id_expiry;
     }
+
     matches!(
         code,
         ErrorCode::PRODUCER_FENCED

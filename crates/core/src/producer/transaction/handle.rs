@@ -95,6 +95,7 @@ impl TransactionHandle {
     /// Like [`commit`](Self::commit), but returns an abortable error only after the abort.
     pub async fn commit_or_abort(&self) -> Result<(), TransactionError> {
         self.update(|calls| {
+            // If an abandoned commit has already failed, this call only has to collect its error.
             if calls.unreported.is_some() { Ok(()) } else { calls.start(TransactionCall::Commit) }
         })?;
         self.finish_abandoned().await
@@ -126,10 +127,12 @@ impl TransactionHandle {
                 Some(TransactionCall::Commit)
             }
             TransactionPhase::Prepared(_) => Some(TransactionCall::Abort),
+            // Continue an earlier commit or abort whose result the application has not received.
             _ => calls
                 .unfinished_call()
                 .filter(|call| matches!(call, TransactionCall::Commit | TransactionCall::Abort)),
         });
+
         match call {
             Some(call) => self.call(call).await.map(|()| Some(call == TransactionCall::Commit)),
             None => match &self.lock().phase {
@@ -183,6 +186,7 @@ impl TransactionHandle {
         let result = update(&mut calls);
         self.is_open.store(calls.phase == TransactionPhase::InTransaction, Ordering::Release);
         drop(calls);
+
         self.application.wake();
         result
     }

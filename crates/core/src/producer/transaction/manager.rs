@@ -1,4 +1,5 @@
-//! [`TransactionManager`]: sends the requests of a transactional producer to its coordinators, one at a time.
+//! [`TransactionManager`]: sends the requests of a transactional producer to its coordinators, one
+//! at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use milena_protocol::{ApiKey, ErrorCode};
 
 use super::error::is_always_fatal;
-use super::requests::{ErrorEffect, TxnRequest, TxnResponse, unsupported};
+use super::requests::{ErrorEffect, NewPartition, TxnRequest, TxnResponse, unsupported};
 use super::state::{TransactionCalls, TransactionEnd, TransactionPhase as Phase, UnfinishedCall};
 use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
 use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
@@ -37,11 +38,19 @@ const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 struct FailedAttempts {
     count: u32,
     /// Whether a commit among them was sent to a broker. An attempt can also fail before that, in
-    /// the lookup of the coordinator.
+    /// the lookup of the coordinator. Later failures do not clear this, because they say nothing
+    /// about the earlier attempt.
     may_have_committed: bool,
     retry_at: Instant,
     last_error: Option<Arc<str>>,
     streak: FailureStreak,
+}
+
+/// A request that has no result yet.
+#[derive(Debug)]
+struct SubmittedRequest {
+    token: RequestToken,
+    request: TxnRequest,
 }
 
 /// Kafka: `TransactionManager`. The engine polls it after the Sender, so that it sees the Sender's
@@ -58,7 +67,7 @@ pub(in crate::producer) struct TransactionManager {
     renew_at: Instant,
     /// The offsets in the open transaction.
     accepted_offsets: Vec<Arc<TransactionOffsets>>,
-    request: Option<(RequestToken, TxnRequest)>,
+    submitted: Option<SubmittedRequest>,
     failed: FailedAttempts,
 }
 
@@ -76,7 +85,7 @@ impl TransactionManager {
             identity: None,
             renew_at: Instant::FAR_FUTURE,
             accepted_offsets: Vec::new(),
-            request: None,
+            submitted: None,
             failed: FailedAttempts::default(),
         }
     }
@@ -87,12 +96,16 @@ impl TransactionManager {
             Some((_, ProduceError::TransactionAborted)) | None => {}
             Some((partition, error)) => {
                 let failure = TransactionFailure::of_record(partition, &error);
-                match failure.code.is_some_and(|code| is_always_fatal(code, &turn.state.settings)) {
-                    true => self.fail_producer(failure, turn),
-                    false => self.fail_transaction(failure, turn),
+                let is_fatal =
+                    failure.code.is_some_and(|code| is_always_fatal(code, &turn.state.settings));
+                if is_fatal {
+                    self.fail_producer(failure, turn);
+                } else {
+                    self.fail_transaction(failure, turn);
                 }
             }
         }
+
         if turn.now >= turn.state.transaction_deadline() {
             let timeout = turn.state.settings.timeout;
             let cause =
@@ -135,17 +148,20 @@ impl TransactionManager {
             }
             _ => RecordHandling::Send,
         };
-        turn.poll_again |=
-            std::mem::replace(&mut turn.state.transaction.handling, handling) != handling;
+        if turn.state.transaction.handling != handling {
+            turn.state.transaction.handling = handling;
+            turn.poll_again = true;
+        }
+
         // Below TV2, an in-flight request that adds partitions or offsets could reopen the
         // transaction after it has ended.
-        let is_obsolete = |(token, request): &mut (RequestToken, TxnRequest)| {
+        let is_obsolete = |SubmittedRequest { token, request }: &mut SubmittedRequest| {
             handling == RecordHandling::Discard
                 && request.is_addition()
                 && (turn.state.settings.is_v2 || turn.client.asked_node(*token).is_none())
         };
-        if let Some((token, _)) = self.request.take_if(is_obsolete) {
-            turn.client.cancel(token);
+        if let Some(obsolete) = self.submitted.take_if(is_obsolete) {
+            turn.client.cancel(obsolete.token);
         }
     }
 
@@ -179,18 +195,24 @@ impl TransactionManager {
             }
             _ => self.check_epoch(turn),
         }
+
         let Some(identity) = turn.state.identity() else {
             return Some(TxnRequest::InitProducerId { keeps_prepared: false });
         };
+
+        // A transaction ends only when all its partitions and offsets are added, and all its
+        // records have their results.
         let has_records = self.accumulator.has_open_results();
         let addition = self.next_addition(turn.state, has_records);
         if addition.is_some() || has_records {
             return addition;
         }
+
         match phase {
             Phase::Committing | Phase::Aborting if turn.state.transaction.started_at.is_some() => {
                 return Some(TxnRequest::End { commits: *phase == Phase::Committing });
             }
+            // No broker knows the transaction, so it needs no EndTxn.
             Phase::Committing | Phase::Aborting => self.end_transaction(false, turn),
             // Abort now, without waiting for the application, which may be busy for a long time.
             // Below transaction version 2, the coordinator's own abort would fence this producer.
@@ -217,23 +239,32 @@ impl TransactionManager {
         if transaction.handling == RecordHandling::Discard {
             return None;
         }
+
         if !transaction.new_partitions.is_empty() {
-            let mut partitions: Vec<_> =
-                transaction.new_partitions.iter().map(|(id, name)| (name.clone(), *id)).collect();
+            let mut partitions: Vec<_> = transaction
+                .new_partitions
+                .iter()
+                .map(|(queue, partition)| NewPartition {
+                    partition: partition.clone(),
+                    queue: *queue,
+                })
+                .collect();
             partitions.sort_unstable();
             return Some(TxnRequest::AddPartitions(partitions));
         }
+
         let offsets = Arc::clone(self.handle.lock().offsets.front()?);
-        match state.settings.is_v2 {
+        if state.settings.is_v2 {
             // Send the offsets after the records. If two brokers add partitions to the transaction
             // concurrently, Kafka's coordinator rejects one of them, and that broker then waits for
             // 20 ms.
-            true if has_records && transaction.handling == RecordHandling::Flush => None,
-            false if !transaction.groups.contains(&offsets.group_id) => {
-                Some(TxnRequest::AddOffsets(Arc::clone(&offsets.group_id)))
+            if has_records && transaction.handling == RecordHandling::Flush {
+                return None;
             }
-            _ => Some(TxnRequest::CommitOffsets(offsets)),
+        } else if !transaction.groups.contains(&offsets.group_id) {
+            return Some(TxnRequest::AddOffsets(Arc::clone(&offsets.group_id)));
         }
+        Some(TxnRequest::CommitOffsets(offsets))
     }
 
     /// Submits one attempt. The client never hedges or repeats it: a second copy could fence this
@@ -246,11 +277,12 @@ impl TransactionManager {
         if matches!(request, TxnRequest::End { .. }) {
             transaction.ending_at = Some(turn.now);
         }
+
         let unsent =
             UnsentRequest::new(request.build(settings, self.identity), Instant::FAR_FUTURE);
         let unsent = UnsentRequest { lane: Lane::Transaction, ..unsent };
-        self.request =
-            Some((turn.client.submit(request.target(settings), unsent, turn.now), request));
+        let token = turn.client.submit(request.target(settings), unsent, turn.now);
+        self.submitted = Some(SubmittedRequest { token, request });
     }
 
     fn handle_success(
@@ -261,12 +293,14 @@ impl TransactionManager {
     ) {
         self.failed = FailedAttempts::default();
         self.renew_at = turn.now + RENEWAL_INTERVAL;
-        let is_first = self.identity.is_none();
+
+        let is_first_init = self.identity.is_none();
         if let Some(identity) = response.identity {
             self.identity = Some(identity);
             turn.state.set_identity(identity);
             turn.state.transaction.needs_new_epoch = false;
         }
+
         let ProducerState { transaction, settings, .. } = &mut *turn.state;
         match request {
             TxnRequest::InitProducerId { .. } => {
@@ -274,7 +308,8 @@ impl TransactionManager {
                 // With TV2, new partitions need no request. Below TV2, the Sender lists them again
                 // if they still have to be added.
                 transaction.new_partitions.clear();
-                if is_first {
+
+                if is_first_init {
                     transaction.started_at = response.prepared.map(|_| turn.now);
                     transaction.is_prepared = response.prepared.is_some();
                     self.handle.update(|calls| {
@@ -283,12 +318,14 @@ impl TransactionManager {
                 }
             }
             TxnRequest::AddPartitions(partitions) => {
-                for (_, id) in partitions {
-                    transaction.new_partitions.remove(&id);
-                    transaction.partitions.insert(id);
+                for NewPartition { queue, .. } in partitions {
+                    transaction.new_partitions.remove(&queue);
+                    transaction.partitions.insert(queue);
                 }
             }
-            TxnRequest::AddOffsets(group) => drop(transaction.groups.insert(group)),
+            TxnRequest::AddOffsets(group) => {
+                transaction.groups.insert(group);
+            }
             TxnRequest::CommitOffsets(offsets) => {
                 self.accepted_offsets.push(offsets);
                 self.handle.update(TransactionCalls::pop_offsets);
@@ -296,18 +333,25 @@ impl TransactionManager {
             TxnRequest::End { commits } => {
                 settings.is_coordinator_fast |=
                     transaction.ending_at.is_some_and(|at| turn.now - at < CONCURRENT_BACKOFF / 2);
+
+                // Hold the next transaction's batches until the `MarkerWatch` finds that the
+                // markers are written.
                 if settings.is_v2 && settings.is_coordinator_fast {
                     transaction.held_until = turn.now + CONCURRENT_BACKOFF;
                 }
+
                 self.end_transaction(commits, turn);
             }
         }
     }
 
     fn end_transaction(&mut self, is_committed: bool, turn: &mut ProducerTurn<'_>) {
-        for of_group in self.accepted_offsets.drain(..).filter(|_| is_committed) {
-            (of_group.on_commit)(&of_group.offsets);
+        for of_group in self.accepted_offsets.drain(..) {
+            if is_committed {
+                (of_group.on_commit)(&of_group.offsets);
+            }
         }
+
         let TransactionProgress { needs_new_epoch, held_until, started_at, .. } =
             turn.state.transaction;
         let timeout = turn.state.settings.timeout;
@@ -317,9 +361,11 @@ impl TransactionManager {
         } else if turn.state.is_transaction_overdue(turn.now) {
             self.handle.lock().last_end = Some(TransactionEnd::TimedOut { timeout });
         }
+
         turn.state.transaction =
             TransactionProgress { needs_new_epoch, held_until, ..TransactionProgress::default() };
         self.check_epoch(turn);
+
         // An abort also waits for the new epoch, so that it reports a fenced producer.
         if is_committed || turn.state.identity().is_some() {
             self.handle.update(|calls| {
@@ -340,20 +386,25 @@ impl TransactionManager {
     ) {
         let ProducerState { transaction, settings, .. } = &*turn.state;
         let code = response.code;
+
         // If no partition or group was added successfully, the coordinator may have nothing to
         // abort.
         let may_be_empty =
             !settings.is_v2 && transaction.partitions.is_empty() && transaction.groups.is_empty();
+
         // Only an id without an open transaction expires. InitProducerId then gets a new producer
         // id, or is fenced by a successor.
         let has_expired =
             settings.survives_id_expiry && code == ErrorCode::INVALID_PRODUCER_ID_MAPPING;
-        if (has_expired || (may_be_empty && code == ErrorCode::INVALID_TXN_STATE))
-            && matches!(request, TxnRequest::End { commits: false })
-        {
+
+        let is_abort = matches!(request, TxnRequest::End { commits: false });
+        let has_nothing_to_abort =
+            has_expired || (may_be_empty && code == ErrorCode::INVALID_TXN_STATE);
+        if is_abort && has_nothing_to_abort {
             turn.state.transaction.needs_new_epoch |= has_expired;
             return self.handle_success(request, &TxnResponse::default(), turn);
         }
+
         let failure = request.failure(response, settings);
         let lacks_rights = matches!(
             code,
@@ -376,17 +427,17 @@ impl TransactionManager {
             ErrorEffect::Abortable | ErrorEffect::Fatal if self.failed.may_have_committed => {
                 let text = format!(
                     "an earlier attempt may have committed the transaction, but its retry was \
-                    refused: {failure}"
-                )
-                .into();
-                self.fail_producer(TransactionFailure { text, ..failure }, turn);
+                     refused: {failure}"
+                );
+                self.fail_producer(TransactionFailure { text: text.into(), ..failure }, turn);
             }
             ErrorEffect::Abortable => self.fail_transaction(failure, turn),
+            // The permission may be granted later, so `init` can be called again.
             ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => {
                 self.handle.update(|calls| {
                     calls.set_result(Err(TransactionError::NotAuthorized(failure)));
                     calls.phase = Phase::Uninitialized;
-                })
+                });
             }
             ErrorEffect::Fatal => self.fail_producer(failure, turn),
         }
@@ -417,12 +468,16 @@ impl TransactionManager {
                         turn.now,
                     );
                 }
+
                 match self.identity {
                     None => Some(FIRST_INIT_PAUSE),
-                    Some(_) => (self.failed.count == 0).then_some(Duration::ZERO),
+                    // The first retry is immediate, and later ones back off.
+                    Some(_) if self.failed.count == 0 => Some(Duration::ZERO),
+                    Some(_) => None,
                 }
             }
         };
+
         self.retry(pause, failure.to_string().into(), turn);
     }
 
@@ -447,13 +502,12 @@ impl TransactionManager {
     /// Describes the coordinator that the manager waits for.
     fn wait_reason(&self, turn: &ProducerTurn<'_>) -> Option<Arc<str>> {
         let last_error = self.failed.last_error.clone();
-        let Some((token, request)) = &self.request else { return last_error };
+        let Some(SubmittedRequest { token, request }) = &self.submitted else { return last_error };
+
         let cause = turn.client.wait_reason(*token, turn.now).or(last_error);
+        let cause = cause.as_deref().unwrap_or("it is not available");
         let target = request.target(&turn.state.settings);
-        Some(
-            format!("waiting for {target}: {}", cause.as_deref().unwrap_or("it is not available"))
-                .into(),
-        )
+        Some(format!("waiting for {target}: {cause}").into())
     }
 
     /// Ends the application's wait after max.block.ms. Returns the deadline.
@@ -463,25 +517,26 @@ impl TransactionManager {
             Some(unfinished) => *unfinished.deadline.get_or_insert(turn.now + timeout),
             None => Instant::FAR_FUTURE,
         };
-        if turn.now >= deadline {
-            let records = || {
-                format!("{} records are not acknowledged", self.accumulator.incomplete_records())
-                    .into()
-            };
-            let cause = self.wait_reason(turn).unwrap_or_else(records);
-            self.interrupt_call(|unfinished| {
-                // The application may have begun or repeated a call meanwhile.
-                let call = unfinished.call.name();
-                (unfinished.deadline == Some(deadline)).then_some(TransactionError::TimedOut {
-                    call,
-                    timeout,
-                    cause,
-                })
-            });
+
+        if turn.now < deadline {
+            return deadline;
         }
+
+        let cause = self.wait_reason(turn).unwrap_or_else(|| {
+            let records = self.accumulator.incomplete_records();
+            format!("{records} records are not acknowledged").into()
+        });
+        self.interrupt_call(|unfinished| {
+            // The application may have begun or repeated a call meanwhile.
+            if unfinished.deadline != Some(deadline) {
+                return None;
+            }
+            Some(TransactionError::TimedOut { call: unfinished.call.name(), timeout, cause })
+        });
         deadline
     }
 
+    /// Ends the application's wait if `error` returns one. The driver continues with the call.
     fn interrupt_call(&self, error: impl FnOnce(&UnfinishedCall) -> Option<TransactionError>) {
         self.handle.update(|calls| {
             if let Some(unfinished) = &mut calls.unfinished
@@ -498,17 +553,21 @@ impl RequestManager<ProducerState> for TransactionManager {
     fn poll(&mut self, turn: &mut ProducerTurn<'_>) -> Instant {
         self.check_records(turn);
         self.check_offsets(turn);
+
         let phase = self.handle.lock().phase.clone();
         self.follow_phase(&phase, turn);
+
         if matches!(phase, Phase::AbortableError(_)) && self.accumulator.incomplete_batches() == 0 {
             self.handle.update(TransactionCalls::report_error);
         }
-        if self.request.is_none()
+
+        if self.submitted.is_none()
             && turn.now >= self.failed.retry_at
             && let Some(request) = self.next_request(&phase, turn)
         {
             self.submit(request, turn);
         }
+
         let times = [
             self.check_call_deadline(turn),
             self.failed.retry_at,
@@ -519,13 +578,14 @@ impl RequestManager<ProducerState> for TransactionManager {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ProducerTurn<'_>) {
-        let Some((_, request)) = self.request.take_if(|(token, _)| *token == completion.token)
-        else {
+        let is_completed = |submitted: &mut SubmittedRequest| submitted.token == completion.token;
+        let Some(SubmittedRequest { request, .. }) = self.submitted.take_if(is_completed) else {
             return;
         };
+
         let is_sent_commit =
             matches!(request, TxnRequest::End { commits: true }) && completion.node.is_some();
-        let failures = self.failed.count;
+        let earlier_failures = self.failed.count;
 
         match request.decode(&completion, turn.client, turn.now) {
             Ok(response) if response.code.is_ok() => self.handle_success(request, &response, turn),
@@ -533,7 +593,7 @@ impl RequestManager<ProducerState> for TransactionManager {
                 if request.needs_confirmed_coordinator(response.code, &turn.state.settings)
                     && !completion.is_coordinator_confirmed() =>
             {
-                self.request = Some((completion.token, request));
+                self.submitted = Some(SubmittedRequest { token: completion.token, request });
                 turn.client.confirm_coordinator(completion, turn.now);
             }
             Ok(response) => self.handle_error(request, response, turn),
@@ -541,12 +601,15 @@ impl RequestManager<ProducerState> for TransactionManager {
         }
 
         // An attempt is repeated only if its result leaves the outcome open.
-        let is_repeated = self.failed.count > failures;
-        self.failed.may_have_committed |= is_sent_commit && is_repeated;
+        let is_repeated = self.failed.count > earlier_failures;
+        if is_sent_commit && is_repeated {
+            self.failed.may_have_committed = true;
+        }
     }
 
     fn handle_node(&mut self, change: &NodeStateChange, turn: &mut ProducerTurn<'_>) {
         turn.client.fail_unauthenticated(change);
+
         if change.change == StateChange::Ready
             && let Some(versions) = turn.client.network.api_versions(change.node)
         {
@@ -586,9 +649,11 @@ impl TransactionFeatures {
     fn update(&mut self, node: NodeId, versions: &NodeApiVersions) {
         self.finalized =
             self.finalized.max(Some(versions.finalized_feature("transaction.version")));
-        let has = |api, version| versions.versions(api).is_some_and(|range| range.max >= version);
+
         // A bootstrap address is not connected again, so its entry would never be updated.
         if node >= 0 {
+            let has =
+                |api, version| versions.versions(api).is_some_and(|range| range.max >= version);
             let has_v2 = has(ApiKey::Produce, 12) && has(ApiKey::EndTxn, 5);
             let verifies_partitions = has(ApiKey::AddPartitionsToTxn, 4);
             self.brokers.insert(node, BrokerSupport { has_v2, verifies_partitions });

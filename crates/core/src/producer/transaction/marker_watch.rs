@@ -1,4 +1,5 @@
-//! [`MarkerWatch`]: holds the first batches of a TV2 transaction until the previous one is complete.
+//! [`MarkerWatch`]: holds the first batches of a TV2 transaction until the previous one is
+//! complete.
 //!
 //! The coordinator answers EndTxn before it writes the markers. If a batch arrives in between,
 //! Kafka's leader cannot add its partition, and sleeps for add.partitions.to.txn.retry.backoff.ms
@@ -50,6 +51,7 @@ impl RequestManager<ProducerState> for MarkerWatch {
         if turn.now < self.ask_at {
             return held_until.min(self.ask_at);
         }
+
         if self.accumulator.incomplete_batches() > 0 {
             let id = Arc::clone(&turn.state.settings.transactional_id);
             let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_string()] };
@@ -57,16 +59,20 @@ impl RequestManager<ProducerState> for MarkerWatch {
                 lane: Lane::Transaction,
                 ..UnsentRequest::new(request, held_until)
             };
+
             let coordinator = CoordinatorKey { coordinator_type: CoordinatorType::Transaction, id };
             turn.client.submit(Target::Coordinator(coordinator), request, turn.now);
             self.ask_at = Instant::FAR_FUTURE;
         }
+
         held_until
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ProducerState>) {
         let response = turn.client.decode::<DescribeTransactionsRequest>(&completion, turn.now);
         let mut states = response.iter().flat_map(|response| &response.transaction_states);
+
+        // The state is PrepareCommit or PrepareAbort until all markers are written.
         if states.any(|described| described.transaction_state.starts_with("Prepare")) {
             self.ask_at =
                 if self.repeats < QUICK_REPEATS { turn.now } else { turn.now + ASK_INTERVAL };

@@ -45,12 +45,19 @@ pub(super) enum TxnRequest {
         keeps_prepared: bool,
     },
     /// Sorted by partition.
-    AddPartitions(Vec<(TopicPartition, QueueId)>),
+    AddPartitions(Vec<NewPartition>),
     AddOffsets(Arc<str>),
     CommitOffsets(Arc<TransactionOffsets>),
     End {
         commits: bool,
     },
+}
+
+/// A partition that the coordinator must add to the transaction.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NewPartition {
+    pub(super) partition: TopicPartition,
+    pub(super) queue: QueueId,
 }
 
 /// The fields of a response that the manager needs.
@@ -63,6 +70,13 @@ pub(super) struct TxnResponse {
     pub(super) identity: Option<ProducerIdentity>,
     /// The transaction that InitProducerId has kept.
     pub(super) prepared: Option<ProducerIdentity>,
+}
+
+/// What a response says about one partition.
+struct PartitionResult<'a> {
+    topic: &'a str,
+    index: i32,
+    code: ErrorCode,
 }
 
 /// What an error code leads to.
@@ -97,6 +111,7 @@ impl TxnRequest {
         let transactional_id = settings.transactional_id.to_string();
         let (min, max) =
             if settings.is_v2 { (FIRST_OF_TV2, i16::MAX) } else { (0, FIRST_OF_TV2 - 1) };
+
         match self {
             Self::InitProducerId { keeps_prepared } => {
                 let request = InitProducerIdRequest {
@@ -108,20 +123,15 @@ impl TxnRequest {
                     enable2_pc: settings.has_two_phases,
                     keep_prepared_txn: *keeps_prepared,
                 };
+
                 let min =
                     if settings.has_two_phases { INIT_WITH_TWO_PHASES } else { INIT_WITH_EPOCH };
                 Versioned::new(request).at_least(min).into()
             }
             Self::AddPartitions(partitions) => {
-                let topics = partitions.chunk_by(|a, b| a.0.topic == b.0.topic).map(|of_topic| {
-                    AddPartitionsToTxnTopic {
-                        name: of_topic[0].0.topic.to_string(),
-                        partitions: of_topic
-                            .iter()
-                            .map(|(partition, _)| partition.partition)
-                            .collect(),
-                    }
-                });
+                let topics = partitions
+                    .chunk_by(|a, b| a.partition.topic == b.partition.topic)
+                    .map(partitions_of_topic);
                 let request = AddPartitionsToTxnRequest {
                     v3_and_below_transactional_id: transactional_id,
                     v3_and_below_producer_id: producer_id,
@@ -154,6 +164,7 @@ impl TxnRequest {
                     group_instance_id: of_group.instance_id.clone(),
                     topics: topics.map(offsets_of_topic).collect(),
                 };
+
                 let lacks_id = request.topics.iter().any(|topic| topic.topic_id.is_zero());
                 let max = if lacks_id { max.min(OFFSETS_WITH_TOPIC_NAMES) } else { max };
                 Versioned::new(request).at_least(min.max(OFFSETS_WITH_MEMBER)).at_most(max).into()
@@ -179,14 +190,13 @@ impl TxnRequest {
         if let Err(RequestFailure::NoCoordinator { code, .. }) = completion.result {
             // An earlier attempt may have ended the transaction. The error of a lookup says nothing
             // about that.
-            let is_open = matches!(self, Self::End { .. })
+            let is_outcome_unknown = matches!(self, Self::End { .. })
                 && code != ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-            return Ok(TxnResponse::of_code(if is_open {
-                ErrorCode::COORDINATOR_NOT_AVAILABLE
-            } else {
-                code
-            }));
+            let code = if is_outcome_unknown { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { code };
+            return Ok(TxnResponse::of_code(code));
         }
+
+        // The id is −1 if the response has none.
         let identity = |id, epoch| (id >= 0).then_some(ProducerIdentity { id, epoch });
         Ok(match self {
             Self::InitProducerId { .. } => {
@@ -310,15 +320,17 @@ impl TxnRequest {
         settings: &TransactionSettings,
     ) -> TransactionFailure {
         let code = response.code;
-        let partition = response.partition.filter(|_| {
-            code == ErrorCode::TOPIC_AUTHORIZATION_FAILED || code.is_invalid_metadata()
-        });
+        let is_about_partition =
+            code == ErrorCode::TOPIC_AUTHORIZATION_FAILED || code.is_invalid_metadata();
+        let partition = if is_about_partition { response.partition } else { None };
+
         let subject = match (&partition, self) {
             (Some(partition), _) => partition.to_string(),
             (None, Self::AddOffsets(group)) => format!("group `{group}`"),
             (None, Self::CommitOffsets(of_group)) => format!("group `{}`", of_group.group_id),
             (None, _) => format!("transactional.id `{}`", settings.transactional_id),
         };
+
         let explanation = match code {
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => {
                 "a newer producer has the same `transactional.id`, or the coordinator aborted a \
@@ -348,6 +360,7 @@ impl TxnRequest {
             }
             _ => code.message(),
         };
+
         TransactionFailure {
             partition,
             ..TransactionFailure::of_code(code, format!("{subject}: {code}: {explanation}"))
@@ -360,14 +373,20 @@ pub(super) fn unsupported(
     cause: &RequestFailure,
     settings: &TransactionSettings,
 ) -> TransactionFailure {
-    let need = match settings.has_two_phases {
-        true => {
-            "`transaction.two.phase.commit.enable` needs brokers with KIP-939, which Kafka 4.4 \
-             has not released"
-        }
-        false => "`transactional.id` needs Kafka 2.5 or later",
+    let need = if settings.has_two_phases {
+        "`transaction.two.phase.commit.enable` needs brokers with KIP-939, which Kafka 4.4 \
+         has not released"
+    } else {
+        "`transactional.id` needs Kafka 2.5 or later"
     };
     TransactionFailure::of_code(ErrorCode::UNSUPPORTED_VERSION, format!("{need} ({cause})"))
+}
+
+fn partitions_of_topic(partitions: &[NewPartition]) -> AddPartitionsToTxnTopic {
+    AddPartitionsToTxnTopic {
+        name: partitions[0].partition.topic.to_string(),
+        partitions: partitions.iter().map(|new| new.partition.partition).collect(),
+    }
 }
 
 fn offsets_of_topic(offsets: &[ConsumedOffset]) -> TxnOffsetCommitRequestTopic {
@@ -389,39 +408,52 @@ impl TxnResponse {
 
     fn of_addition(response: &AddPartitionsToTxnResponse, expected: usize) -> Self {
         let results = response.results_by_topic_v3_and_below.iter().flat_map(|topic| {
-            topic
-                .results_by_partition
-                .iter()
-                .map(|result| (&*topic.name, result.partition_index, result.partition_error_code))
+            topic.results_by_partition.iter().map(|result| PartitionResult {
+                topic: &topic.name,
+                index: result.partition_index,
+                code: result.partition_error_code,
+            })
         });
         Self::of_partitions(results, expected)
     }
 
     fn of_offsets(response: &TxnOffsetCommitResponse, sent: &[ConsumedOffset]) -> Self {
         let results = response.topics.iter().flat_map(|topic| {
+            // The newest version has only the topic's id. The name is needed only for an error.
             let needs_name = topic.name.is_empty()
                 && topic.partitions.iter().any(|result| !result.error_code.is_ok());
-            let by_id = needs_name
-                .then(|| sent.iter().find(|consumed| consumed.topic_id == topic.topic_id));
-            let name = by_id.flatten().map_or(&*topic.name, |consumed| &consumed.partition.topic);
-            topic
-                .partitions
-                .iter()
-                .map(move |result| (name, result.partition_index, result.error_code))
+            let name: &str = if needs_name
+                && let Some(consumed) =
+                    sent.iter().find(|consumed| consumed.topic_id == topic.topic_id)
+            {
+                &consumed.partition.topic
+            } else {
+                &topic.name
+            };
+
+            topic.partitions.iter().map(move |result| PartitionResult {
+                topic: name,
+                index: result.partition_index,
+                code: result.error_code,
+            })
         });
         Self::of_partitions(results, sent.len())
     }
 
     /// Returns the most severe error. A response that lacks a partition is not a success.
     fn of_partitions<'a>(
-        results: impl Iterator<Item = (&'a str, i32, ErrorCode)> + Clone,
+        results: impl Iterator<Item = PartitionResult<'a>> + Clone,
         expected: usize,
     ) -> Self {
-        let errors = results.clone().filter(|(.., code)| !code.is_ok());
-        match errors.min_by_key(|(.., code)| {
+        // A permanent error comes before a retriable one. OPERATION_NOT_ATTEMPTED comes last,
+        // because it only says that another partition has failed.
+        let errors = results.clone().filter(|result| !result.code.is_ok());
+        let most_severe = errors.min_by_key(|PartitionResult { code, .. }| {
             (*code == ErrorCode::OPERATION_NOT_ATTEMPTED, code.is_retriable())
-        }) {
-            Some((topic, index, code)) => {
+        });
+
+        match most_severe {
+            Some(PartitionResult { topic, index, code }) => {
                 Self { partition: Some(TopicPartition::new(topic, index)), ..Self::of_code(code) }
             }
             None if results.count() < expected => Self::of_code(ErrorCode::UNKNOWN_SERVER_ERROR),
@@ -479,6 +511,7 @@ impl TransactionOffsets {
         let mixed = TopicIds::ambiguous(
             self.offsets.iter().map(|consumed| (&consumed.partition.topic, consumed.topic_id)),
         );
+
         let ConsumedOffset { partition, .. } = self.offsets.iter().find(|consumed| {
             let current =
                 cluster.as_ref().and_then(|cluster| cluster.topic_id(&consumed.partition.topic));
@@ -486,6 +519,7 @@ impl TransactionOffsets {
                 && current.is_some_and(|id| !id.is_zero() && id != consumed.topic_id);
             is_former || mixed.contains(&consumed.partition.topic)
         })?;
+
         let text =
             format!("the offset commit failed, because the topic of {partition} was recreated");
         Some(TransactionFailure {
@@ -517,7 +551,11 @@ mod tests {
             (&[skipped, busy], (busy, Some(1))),
             (&[busy, denied], (denied, Some(1))),
         ] {
-            let results = (0..).zip(codes).map(|(partition, code)| ("t", partition, *code));
+            let results = (0..).zip(codes).map(|(index, code)| PartitionResult {
+                topic: "t",
+                index,
+                code: *code,
+            });
             let response = TxnResponse::of_partitions(results, 2);
             assert_eq!((response.code, response.partition.map(|it| it.partition)), expected);
         }

@@ -140,6 +140,7 @@ impl TransactionCalls {
         if self.phase != TransactionPhase::Ready {
             return Err(self.phase.refusal(call));
         }
+
         self.phase = TransactionPhase::InTransaction;
         self.unfinished = None;
         self.last_end = None;
@@ -150,10 +151,12 @@ impl TransactionCalls {
     pub(super) fn start(&mut self, call: TransactionCall) -> Result<(), TransactionError> {
         use TransactionCall as Call;
         use TransactionPhase as Phase;
+
         if self.unfinished_call() == Some(call) && call != Call::SendOffsets {
             self.resume();
             return Ok(());
         }
+
         self.check_no_end_is_unfinished(call.name())?;
         self.phase = match (call, &self.phase) {
             (Call::Init { keeps_prepared }, Phase::Uninitialized) => {
@@ -172,6 +175,7 @@ impl TransactionCalls {
             ) => Phase::Aborting,
             (_, phase) => return Err(phase.refusal(call.name())),
         };
+
         self.is_abandoned = false;
         self.unfinished =
             Some(UnfinishedCall { call, deadline: None, interruption: None, result: None });
@@ -198,7 +202,8 @@ impl TransactionCalls {
             TransactionPhase::AbortableError(failure)
                 if self.unfinished_call() == Some(TransactionCall::Commit) =>
             {
-                (self.unreported, failed_commit) = (Some(failure.clone()), self.unfinished.take());
+                self.unreported = Some(failure.clone());
+                failed_commit = self.unfinished.take();
             }
             TransactionPhase::InTransaction
             | TransactionPhase::Preparing
@@ -208,7 +213,9 @@ impl TransactionCalls {
                 return false;
             }
         }
+
         let has_begun = self.start(TransactionCall::Abort).is_ok();
+
         // The application may be waiting for the commit. Its max.block.ms covers the abort too.
         if let (Some(commit), Some(abort)) = (failed_commit, &mut self.unfinished) {
             abort.deadline = commit.deadline;
@@ -220,11 +227,17 @@ impl TransactionCalls {
     /// Takes the result of the call, if the application's wait is over.
     pub(super) fn take_result(&mut self) -> Option<Result<(), TransactionError>> {
         let Some(unfinished) = &mut self.unfinished else { return Some(Ok(())) };
-        if unfinished.result.is_some() {
-            let of_commit = self.unreported.take().map(TransactionError::Abortable);
-            return Some(self.unfinished.take()?.result?.and(of_commit.map_or(Ok(()), Err)));
+        if unfinished.result.is_none() {
+            return unfinished.interruption.take().map(Err);
         }
-        unfinished.interruption.take().map(Err)
+
+        // If this call is the abort after a failed commit, the application gets the commit's error.
+        let failed_commit = self.unreported.take();
+        let result = self.unfinished.take()?.result?;
+        match failed_commit {
+            Some(failure) if result.is_ok() => Some(Err(TransactionError::Abortable(failure))),
+            _ => Some(result),
+        }
     }
 
     /// Sets the result of the call, unless it has one: a later error must not hide a commit.
