@@ -1,4 +1,4 @@
-//! [`Arrivals`]: hands the partitions that have got their first record from the callers to the Sender.
+//! [`Arrivals`]: tells the Sender which partitions have got their first record from a caller.
 
 use std::sync::Arc;
 use std::time::Duration;

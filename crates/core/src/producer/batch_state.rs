@@ -188,6 +188,7 @@ pub(crate) fn decide(state: BatchState, event: BatchEvent, policy: Policy) -> (B
     match event {
         BatchEvent::Attempt(outcome, circumstances) => {
             let (state, action) = after_attempt(state, outcome, circumstances, policy);
+
             // The caller has been told that the records have failed, and may have sent them again.
             // So this batch is never retried. An acknowledgement still helps, because it shows that
             // the sequence has no gap.
@@ -251,12 +252,14 @@ fn after_error(
     let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
     let guarantee = policy.guarantee;
     let has_retries = attempts <= policy.retries;
+
     // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A
     // transaction fails with its first invalid record anyway. And without an ordering guarantee,
     // later batches would overtake the valid records (behaviours accumulator_67, accumulator_69).
     let may_remove_records = !state.is_in_doubt()
         && has_retries
         && matches!(guarantee, Guarantee::Ordered | Guarantee::Idempotent);
+
     match error.code {
         // Some brokers answer a duplicate with this error instead of its offset (behaviour
         // idempotence_31). If no attempt can have written the batch, the broker has only found a
@@ -334,28 +337,33 @@ fn after_sequence_error(
     if circumstances.follows_pending_batch {
         return (state, Action::RetryInTurn);
     }
+
     // The gap is real, and only a new epoch gets past it. In a transaction, that would abort the
     // records that are already written.
     if guarantee == Guarantee::Transactional {
         return (state, Action::Fail);
     }
+
     // Without log_start_offset, the partition has left the broker while the broker was building the
     // response. Java also just tries again.
     if error.code == ErrorCode::UNKNOWN_PRODUCER_ID && !error.has_log_start_offset {
         return (state, Action::Retry);
     }
+
     // A former leader that does not know of its successor also lacks the batch, while the successor
     // may have written it. If we believed the former leader, the successor would write the batch
     // again in the new epoch (behaviour unhealthy_36).
     if state.is_in_doubt() && !error.is_leader_confirmed {
         return (state, Action::ConfirmLeader);
     }
+
     // A leader that has written 60..=69 answers the piece 60..=64 exactly as it would if earlier
     // records were missing. So this is not a denial, and in a new epoch the piece could be written
     // a second time (behaviour accumulator_62).
     if state == BatchState::PieceInDoubt {
         return (state, Action::Fail);
     }
+
     // The leader has looked for this very batch, and does not have it (behaviour idempotence_62).
     // One risk remains, as in every Kafka client. If the gap comes from a batch that has expired,
     // delayed requests with that batch and this one can still arrive before the new epoch does.

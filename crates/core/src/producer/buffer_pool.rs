@@ -73,7 +73,7 @@ enum WaiterState {
     /// The bytes are reserved for the waiter.
     Granted,
     /// The account is now unavailable. The caller should try another partition.
-    Again,
+    TryElsewhere,
     Closed,
     /// The result was taken, or the future was dropped.
     Gone,
@@ -147,6 +147,7 @@ impl BufferPool {
     ) -> Option<Reservation> {
         let needed = self.charge_for(needed);
         let expected = self.charge_for(expected);
+
         let mut state = self.state.lock();
         let bytes = needed.max(state.room_ahead(expected, 0, account, self.total));
         let taken = state.take(bytes, account, self.share);
@@ -164,6 +165,7 @@ impl BufferPool {
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
         // Round the limit down to a power of two, because reservations are rounded up to one.
         let most = most.checked_ilog2().map_or(0, |exponent| 1 << exponent);
+
         if state.is_unavailable(account) { 0 } else { wanted.min(most) }
     }
 
@@ -187,6 +189,7 @@ impl BufferPool {
     pub fn wait(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
         let waiting = Mutex::new(WaiterState::Waiting(None));
         let waiter = Arc::new(Waiter { needed: bytes, account, movable, state: waiting });
+
         let mut state = self.state.lock();
         if state.closed {
             *waiter.state.lock() = WaiterState::Closed;
@@ -196,15 +199,19 @@ impl BufferPool {
             state.waiters.push_back(Arc::clone(&waiter));
             self.grant_to_waiters(state);
         }
+
         MemoryWait { pool: Arc::clone(self), waiter }
     }
 
     /// Sets which accounts are unavailable, each with the reason. No other account is.
     pub(crate) fn set_unavailable(&self, unavailable: &BTreeMap<QueueId, Arc<str>>) {
         let mut state = self.state.lock();
+
+        // Create the accounts that have never used memory, so that the next loop finds them.
         for account in unavailable.keys() {
             state.account(*account);
         }
+
         let mut unavailable_bytes = 0;
         for (id, account) in (0..).zip(&mut state.accounts) {
             account.unavailable_reason = unavailable.get(&QueueId(id)).map(Arc::clone);
@@ -213,6 +220,7 @@ impl BufferPool {
             }
         }
         state.unavailable_bytes = unavailable_bytes;
+
         self.grant_to_waiters(state);
     }
 
@@ -247,9 +255,11 @@ impl BufferPool {
         let waiters = std::mem::take(&mut state.waiters);
         let parked = std::mem::take(&mut state.parked);
         self.waiting.store(0, Ordering::Relaxed);
+
         let all = waiters.iter().chain(&parked);
         let wakers: Vec<Waker> =
             all.filter_map(|waiter| waiter.resolve(WaiterState::Closed)).collect();
+
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
     }
@@ -261,6 +271,8 @@ impl BufferPool {
     fn give_back(&self, bytes: usize, account: QueueId, buffer: Option<Vec<u8>>) {
         let mut state = self.state.lock();
         state.discharge(bytes, account);
+
+        // The buffers that the pool does not keep are freed last, after the lock is released.
         let surplus = buffer.map(|buffer| state.spare.put(buffer, self.total / SPARE_SHARE));
         self.grant_to_waiters(state);
         drop(surplus);
@@ -271,32 +283,42 @@ impl BufferPool {
         if state.waiters.is_empty() && state.parked.is_empty() {
             return;
         }
+
         let mut wakers = Vec::new();
         state.unpark_freed();
+
         // The free memory may suffice for several waiters.
         while let Some(front) = state.next_waiter(self.share) {
             let needed = front.needed;
             let account = front.account;
+
+            // A waiter that would exceed the share of unavailable accounts must not block the
+            // others.
             if !state.may_hold(needed, account, self.share) {
                 let Some(front) = state.waiters.pop_front() else {
                     bug!("the next waiter is not in the queue");
                     break;
                 };
                 if front.movable {
-                    wakers.extend(front.resolve(WaiterState::Again));
+                    wakers.extend(front.resolve(WaiterState::TryElsewhere));
                 } else {
                     state.parked.push_back(front);
                 }
                 continue;
             }
+
             if state.free < as_i64(needed) {
                 break;
             }
+
             state.charge(needed, account);
-            // While holding the pool's lock: a future that is dropped at the same time then sees
-            // the memory and returns it.
-            wakers.extend(state.waiters.pop_front().and_then(|w| w.resolve(WaiterState::Granted)));
+            // Resolve the waiter under the pool's lock, so that a future that is dropped at the
+            // same time sees the memory and returns it.
+            if let Some(granted) = state.waiters.pop_front() {
+                wakers.extend(granted.resolve(WaiterState::Granted));
+            }
         }
+
         self.waiting.store(state.waiters.len(), Ordering::Relaxed);
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
@@ -323,7 +345,10 @@ impl PoolState {
         if self.is_unavailable(account) {
             return 0;
         }
+
         let most = total / AHEAD_PART / self.accounts_in_use.max(1);
+
+        // Halve the size until it is within the limit for one batch, and that much memory is free.
         let mut charge = expected;
         while charge > held && (charge > most || self.free < as_i64(charge - held)) {
             charge /= 2;
@@ -334,14 +359,16 @@ impl PoolState {
     /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the
     /// share of unavailable accounts.
     fn take(&mut self, bytes: usize, account: QueueId, share: usize) -> bool {
-        let nobody_before =
+        // Parked waiters come first only among the unavailable accounts.
+        let is_first_in_line =
             self.waiters.is_empty() && (self.parked.is_empty() || !self.is_unavailable(account));
-        let taken =
-            nobody_before && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
-        if taken {
+        let can_take =
+            is_first_in_line && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
+
+        if can_take {
             self.charge(bytes, account);
         }
-        taken
+        can_take
     }
 
     /// Whether the share of the unavailable accounts allows these bytes. If they use nothing, a
@@ -354,10 +381,12 @@ impl PoolState {
 
     fn charge(&mut self, bytes: usize, account: QueueId) {
         self.free -= as_i64(bytes);
+
         let held = &mut self.account(account).bytes;
-        let begins = *held == 0 && bytes > 0;
+        let starts_using_memory = *held == 0 && bytes > 0;
         *held += bytes;
-        self.accounts_in_use += usize::from(begins);
+        self.accounts_in_use += usize::from(starts_using_memory);
+
         if self.is_unavailable(account) {
             self.unavailable_bytes += bytes;
         }
@@ -365,13 +394,16 @@ impl PoolState {
 
     fn discharge(&mut self, bytes: usize, account: QueueId) {
         self.free += as_i64(bytes);
+
         let held = &mut self.account(account).bytes;
         if *held < bytes {
             bug!("{account:?} returns {bytes} bytes, but has only {held}");
         }
-        let ends = *held > 0 && *held <= bytes;
+
+        let stops_using_memory = *held > 0 && *held <= bytes;
         *held = held.saturating_sub(bytes);
-        self.accounts_in_use -= usize::from(ends);
+        self.accounts_in_use -= usize::from(stops_using_memory);
+
         if self.is_unavailable(account) {
             self.unavailable_bytes = self.unavailable_bytes.saturating_sub(bytes);
         }
@@ -382,6 +414,7 @@ impl PoolState {
         if self.parked.iter().all(|waiter| self.is_unavailable(waiter.account)) {
             return;
         }
+
         // This is rare: only when a broker responds again.
         let parked = std::mem::take(&mut self.parked);
         let (unavailable, free): (VecDeque<_>, VecDeque<_>) =
@@ -402,6 +435,7 @@ impl PoolState {
         {
             self.waiters.push_back(first);
         }
+
         self.waiters.front().map(|first| &**first)
     }
 }
@@ -421,9 +455,10 @@ impl Waiter {
     fn resolve(&self, to: WaiterState) -> Option<Waker> {
         match std::mem::replace(&mut *self.state.lock(), to) {
             WaiterState::Waiting(waker) => waker,
-            WaiterState::Granted | WaiterState::Again | WaiterState::Closed | WaiterState::Gone => {
-                None
-            }
+            WaiterState::Granted
+            | WaiterState::TryElsewhere
+            | WaiterState::Closed
+            | WaiterState::Gone => None,
         }
     }
 }
@@ -469,6 +504,7 @@ impl Reservation {
         if !state.take(charge.saturating_sub(self.bytes), self.account, self.pool.share) {
             return None;
         }
+
         self.bytes = self.bytes.max(charge);
         Some(state.spare.take(charge).unwrap_or_default())
     }
@@ -477,13 +513,15 @@ impl Reservation {
     /// does.
     pub(crate) fn expect_batch_of(&mut self, bytes: usize) {
         let expected = self.pool.charge_for(bytes);
-        if expected > self.bytes {
-            let mut state = self.pool.state.lock();
-            let bytes = state.room_ahead(expected, self.bytes, self.account, self.pool.total);
-            let more = bytes.saturating_sub(self.bytes);
-            if more > 0 && state.take(more, self.account, self.pool.share) {
-                self.bytes += more;
-            }
+        if expected <= self.bytes {
+            return;
+        }
+
+        let mut state = self.pool.state.lock();
+        let bytes = state.room_ahead(expected, self.bytes, self.account, self.pool.total);
+        let more = bytes.saturating_sub(self.bytes);
+        if more > 0 && state.take(more, self.account, self.pool.share) {
+            self.bytes += more;
         }
     }
 
@@ -492,13 +530,14 @@ impl Reservation {
         self.split_off(self.pool.charge_for(bytes))
     }
 
+    /// Keeps at most `bytes`, and returns the rest as a reservation of its own.
     fn split_off(&mut self, bytes: usize) -> Self {
         let surplus = self.bytes.saturating_sub(bytes);
         self.bytes -= surplus;
         Self { pool: Arc::clone(&self.pool), bytes: surplus, account: self.account }
     }
 
-    /// Returns the bytes above `bytes`.
+    /// Keeps at most `bytes`, and gives the rest back to the pool.
     pub fn shrink_to(&mut self, bytes: usize) {
         drop(self.split_off(bytes));
     }
@@ -587,7 +626,7 @@ impl Future for MemoryWait {
                     account,
                 }))
             }
-            WaiterState::Again => {
+            WaiterState::TryElsewhere => {
                 *state = WaiterState::Gone;
                 let pool = Arc::clone(&self.pool);
                 let account = self.waiter.account;
@@ -600,21 +639,24 @@ impl Future for MemoryWait {
 
 impl Drop for MemoryWait {
     fn drop(&mut self) {
-        if let WaiterState::Gone | WaiterState::Again | WaiterState::Closed =
+        if let WaiterState::Gone | WaiterState::TryElsewhere | WaiterState::Closed =
             *self.waiter.state.lock()
         {
             return;
         }
+
         let mut state = self.pool.state.lock();
-        let was = std::mem::replace(&mut *self.waiter.state.lock(), WaiterState::Gone);
-        match was {
+        // Read the state again under the pool's lock, because memory may have been granted since.
+        let previous = std::mem::replace(&mut *self.waiter.state.lock(), WaiterState::Gone);
+        match previous {
             WaiterState::Waiting(_) => {
                 state.waiters.retain(|waiter| !Arc::ptr_eq(waiter, &self.waiter));
                 state.parked.retain(|waiter| !Arc::ptr_eq(waiter, &self.waiter));
             }
             WaiterState::Granted => state.discharge(self.waiter.needed, self.waiter.account),
-            WaiterState::Again | WaiterState::Closed | WaiterState::Gone => {}
+            WaiterState::TryElsewhere | WaiterState::Closed | WaiterState::Gone => {}
         }
+
         self.pool.waiting.store(state.waiters.len(), Ordering::Relaxed);
         // The next waiter may need less memory, so try to serve it now.
         self.pool.grant_to_waiters(state);
@@ -706,8 +748,10 @@ impl SpareBuffers {
         if capacity < charge || capacity > limit {
             return vec![buffer];
         }
+
         self.bytes += capacity;
         self.by_charge.entry(charge).or_default().buffers.push(buffer);
+
         let mut surplus = Vec::new();
         while self.bytes > limit {
             let filled = self.by_charge.values_mut().filter(|of_size| !of_size.buffers.is_empty());
@@ -719,6 +763,7 @@ impl SpareBuffers {
             self.bytes -= buffer.capacity();
             surplus.push(buffer);
         }
+
         surplus
     }
 

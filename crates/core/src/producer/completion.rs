@@ -32,9 +32,17 @@ pub(crate) enum Outcome {
     Failed(ProduceError),
     /// The broker has rejected the batch because of some of its records, which are sorted by index
     /// (KIP-467).
-    Refused { code: ErrorCode, records: Arc<[(u32, Option<Arc<str>>)]> },
+    Refused { code: ErrorCode, records: Arc<[RefusedRecord]> },
     /// The records were moved to other batches. Sorted by the index of the first record.
     Split(Vec<Piece>),
+}
+
+/// A record that a broker has named as the reason for rejecting its batch.
+#[derive(Clone, Debug)]
+pub(crate) struct RefusedRecord {
+    /// The record's index in its batch.
+    pub(crate) index: u32,
+    pub(crate) message: Option<Arc<str>>,
 }
 
 /// Consecutive records that were moved from one batch to another.
@@ -71,6 +79,7 @@ pub struct BatchCompletion {
 struct Slot(u32);
 
 impl Slot {
+    /// The future has no waker in the list.
     const NONE: Self = Self(u32::MAX);
     /// The caller has read the result.
     const SEEN: Self = Self(u32::MAX - 1);
@@ -111,6 +120,7 @@ impl BatchCompletion {
         if self.outcome.set(outcome).is_err() {
             return;
         }
+
         let wakers = std::mem::take(&mut *self.wakers.lock());
         wakers.into_iter().flatten().for_each(Waker::wake);
     }
@@ -119,12 +129,14 @@ impl BatchCompletion {
         if let Some(outcome) = self.outcome.get() {
             return Poll::Ready(outcome);
         }
+
         let mut wakers = self.wakers.lock();
         // `resolve` sets the outcome before it takes the wakers. If there is no outcome here,
         // `resolve` will see this waker.
         if let Some(outcome) = self.outcome.get() {
             return Poll::Ready(outcome);
         }
+
         match wakers.get_mut(slot.0 as usize) {
             Some(waker) => {
                 if !waker.as_ref().is_some_and(|w| w.will_wake(cx.waker())) {
@@ -167,18 +179,19 @@ impl BatchCompletion {
                 let topic = Arc::clone(&self.topic);
                 let partition = self.partition();
                 let code = *code;
-                let place = records.binary_search_by_key(&index, |(refused, _)| *refused);
-                Some(match place.ok().and_then(|place| records.get(place)) {
-                    Some((_, message)) => {
-                        let message = message.clone().unwrap_or_else(|| Arc::from(code.message()));
-                        ProduceError::InvalidRecord { topic, partition, code, message }
-                    }
-                    None => ProduceError::BatchMate { topic, partition, code },
-                })
+
+                let Ok(place) = records.binary_search_by_key(&index, |refused| refused.index)
+                else {
+                    return Some(ProduceError::BatchMate { topic, partition, code });
+                };
+                let message =
+                    records[place].message.clone().unwrap_or_else(|| Arc::from(code.message()));
+                Some(ProduceError::InvalidRecord { topic, partition, code, message })
             }
         }
     }
 
+    /// Removes the waker of a future that no longer waits.
     fn forget(&self, slot: &Slot) {
         if *slot != Slot::NONE
             && self.outcome.get().is_none()
@@ -315,6 +328,7 @@ impl Future for Delivery {
                     return Poll::Ready(result);
                 }
             };
+
             let Some((completion, index)) = next else {
                 return Poll::Ready(Err(ProduceError::Closed));
             };
@@ -333,6 +347,7 @@ impl Drop for Delivery {
 }
 
 impl Delivery {
+    /// Handles the drop of a delivery whose result the caller has not read.
     fn drop_unseen(&mut self) {
         match self.completion.outcome.get() {
             None => self.completion.forget(&self.slot),
@@ -386,22 +401,18 @@ impl IncompleteBatches {
 
     fn open_after(self: &Arc<Self>, topic: Arc<str>, partition: i32, attempts: u32) -> Completer {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let outcome = OnceLock::new();
-        let wakers = Mutex::default();
-        let attempts = AtomicU32::new(attempts);
-        let records = AtomicU32::new(0);
-        let unseen = Arc::clone(&self.unseen);
         let completion = Arc::new(BatchCompletion {
             topic,
             partition,
-            attempts,
+            attempts: AtomicU32::new(attempts),
             maybe_written: AtomicBool::new(false),
-            records,
-            unseen,
+            records: AtomicU32::new(0),
+            unseen: Arc::clone(&self.unseen),
             id,
-            outcome,
-            wakers,
+            outcome: OnceLock::new(),
+            wakers: Mutex::default(),
         });
+
         self.batches.lock().insert(id, Arc::clone(&completion));
         Completer {
             completion,
@@ -474,6 +485,7 @@ impl Completer {
         let attempts = attempts.load(Ordering::Relaxed);
         let mut piece =
             self.incomplete.open_after(Arc::clone(topic), self.completion.partition(), attempts);
+
         piece.completion.set_maybe_written(self.completion.maybe_written());
         piece.is_piece = true;
         piece.sizes.largest_record = self.sizes.largest_record;
@@ -490,36 +502,43 @@ impl Completer {
         if self.is_complete() {
             return;
         }
+
+        // A refused batch is reported with the error of an invalid record, which names the cause.
         let culprit = match &outcome {
-            Outcome::Refused { records, .. } => records.first().map_or(0, |(index, _)| *index),
+            Outcome::Refused { records, .. } => records.first().map_or(0, |refused| refused.index),
             _ => 0,
         };
         let error = self.completion.error_at(culprit, &outcome);
         if let Some(error) = &error {
-            self.completion.unseen.add_unread(
-                self.completion.records(),
-                error,
-                self.completion.maybe_written(),
-            );
-            let partition = TopicPartition::new(
-                Arc::clone(&self.completion.topic),
-                self.completion.partition(),
-            );
-            self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
-            if let Some(metrics) = self.incomplete.metrics.get() {
-                let failed = (SensorId::RecordsFailed, self.completion.records() as f64);
-                metrics.lock().record_for_topic(&self.completion.topic, [failed]);
-            }
-            self.count_unseen(error);
+            self.note_failure(error);
         }
+
         self.completion.resolve(outcome);
         self.incomplete.batches.lock().remove(&self.completion.id);
+
         if let (Some(observer), Some(outcome)) =
             (self.incomplete.observer.get(), self.completion.outcome.get())
             && !matches!(outcome, Outcome::Split(_))
         {
             observer.batch_completed(&CompletedBatch { completion: &self.completion, outcome });
         }
+    }
+
+    /// Reports a failure to the counters of failed records, the `TransactionManager` and the
+    /// metrics.
+    fn note_failure(&self, error: &ProduceError) {
+        let batch = &self.completion;
+        batch.unseen.add_unread(batch.records(), error, batch.maybe_written());
+
+        let partition = TopicPartition::new(Arc::clone(&batch.topic), batch.partition());
+        self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
+
+        if let Some(metrics) = self.incomplete.metrics.get() {
+            let failed = (SensorId::RecordsFailed, batch.records() as f64);
+            metrics.lock().record_for_topic(&batch.topic, [failed]);
+        }
+
+        self.count_unseen(error);
     }
 
     /// Counts the records whose delivery was dropped before this failure.
@@ -539,6 +558,7 @@ impl Completer {
             _ if self.is_piece && deliveries > 0 => 0,
             records => records.saturating_sub(deliveries),
         };
+
         if unseen > 0 {
             self.completion.unseen.add(&self.completion.topic, unseen, error.clone());
         }
@@ -637,10 +657,13 @@ impl AllComplete {
                     Vec::new()
                 }
             };
+
+            // The pieces of a split batch take its place.
             self.incomplete.pop();
             self.incomplete.extend(pieces);
             self.slot = Slot::NONE;
         }
+
         Poll::Ready(self.undelivered.take().map_or(Ok(()), Err))
     }
 }

@@ -70,6 +70,14 @@ enum Stage {
     Lost,
 }
 
+/// A batch after its compression.
+pub(crate) struct FinishedCompression {
+    pub(crate) completer: Completer,
+    pub(crate) appended_at: AppendTimes,
+    /// The compressed batch with its reserved memory, or the codec's error.
+    pub(crate) result: Result<(CompressedBatch, Reservation), RecordsError>,
+}
+
 impl BatchCompression {
     pub(crate) fn new(
         queue: QueueId,
@@ -103,32 +111,33 @@ impl BatchCompression {
 
     /// Compresses the batch. Does nothing if it was already compressed.
     fn run(&mut self) {
-        match std::mem::replace(&mut self.stage, Stage::Lost) {
-            Stage::Waiting(builder) => {
-                let mut result = builder.compress(self.codec, self.level, Vec::new());
-                match &mut result {
-                    // If compression does not make the batch smaller, send it uncompressed, like
-                    // librdkafka. Each batch states its own codec.
-                    Ok(batch) if batch.len() >= builder.len() => {
-                        *batch = builder.clone().uncompressed()
-                    }
-                    // Free the unused capacity, because only the compressed size stays reserved,
-                    // and the batch may wait a long time.
-                    Ok(batch) => batch.shrink_to_fit(),
-                    Err(_) => {}
-                }
-                self.stage = Stage::Done(result);
-                self.memory.recycle(builder.into_buffer());
+        let builder = match std::mem::replace(&mut self.stage, Stage::Lost) {
+            Stage::Waiting(builder) => builder,
+            stage => {
+                self.stage = stage;
+                return;
             }
-            stage => self.stage = stage,
+        };
+
+        let mut result = builder.compress(self.codec, self.level, Vec::new());
+        match &mut result {
+            // If compression does not make the batch smaller, send it uncompressed, like
+            // librdkafka. Each batch states its own codec.
+            Ok(batch) if batch.len() >= builder.len() => *batch = builder.clone().uncompressed(),
+            // Free the unused capacity, because only the compressed size stays reserved,
+            // and the batch may wait a long time.
+            Ok(batch) => batch.shrink_to_fit(),
+            Err(_) => {}
         }
+
+        self.stage = Stage::Done(result);
+        self.memory.recycle(builder.into_buffer());
     }
 
-    /// The compressed batch or its error, with the reserved memory.
-    pub(crate) fn finish(
-        mut self,
-    ) -> (Completer, AppendTimes, Result<(CompressedBatch, Reservation), RecordsError>) {
+    /// Compresses the batch unless a job has done so, and returns the result.
+    pub(crate) fn finish(mut self) -> FinishedCompression {
         self.run();
+
         let Self { completer, appended_at, mut memory, stage, .. } = self;
         let result = match stage {
             Stage::Done(result) => result.map(|batch| {
@@ -139,7 +148,7 @@ impl BatchCompression {
                 Err(RecordsError::Malformed { what: "a compression that did not end" })
             }
         };
-        (completer, appended_at, result)
+        FinishedCompression { completer, appended_at, result }
     }
 }
 
@@ -163,7 +172,7 @@ mod tests {
                 batch.builder.append(0, None, Some(&[b'x'; 100_000]), &[]);
             }
             let job = BatchCompression::new(QueueId(0), batch, codec, None);
-            let (_, _, result) = job.finish();
+            let result = job.finish().result;
             let (batch, memory) = result.expect("a known level");
             let held = batch.into_buffer().capacity();
             let charged = memory.bytes();
@@ -183,7 +192,7 @@ mod tests {
             let mut batch = OpenBatch::new(memory, &pool, completer, Instant::ORIGIN);
             batch.builder.append(0, None, Some(value), &[]);
             let size = batch.builder.len();
-            let (_, _, result) =
+            let FinishedCompression { result, .. } =
                 BatchCompression::new(QueueId(0), batch, Compression::Zstd, None).finish();
             let (batch, memory) = result.expect("a known level");
             assert_eq!(batch.compression(), codec);
@@ -199,7 +208,7 @@ mod tests {
         let batch = OpenBatch::new(memory, &pool, completer, Instant::ORIGIN);
         let mut job = BatchCompression::new(QueueId(0), batch, Compression::Lz4, None);
         job.stage = Stage::Lost;
-        let (_, _, result) = job.finish();
+        let result = job.finish().result;
         assert!(result.is_err());
         assert_eq!(pool.free(), pool.total());
     }

@@ -121,6 +121,7 @@ impl ProducerEngine {
         let (mut engine, client) =
             Self::without_managers(&config.client, topics, ProducerState::new(&config), seed, now);
         engine.set_awaits_removed_brokers(config.awaits_removed_brokers());
+
         let accumulator =
             Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
         if config.partitioner_round_robin {
@@ -130,6 +131,7 @@ impl ProducerEngine {
             let metadata = client.metadata().clone();
             accumulator.set_policy(PartitionPolicy::LocalRack { rack, metadata });
         }
+
         let transactions = config
             .transactional_id
             .as_ref()
@@ -149,9 +151,11 @@ impl ProducerEngine {
             // Without transactions, no commit reports the failed records, so log them.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
         };
+
         let (write_checks, new_checks) = CallQueue::new(client.signal());
         let may_create_topics = config.client.allow_auto_create_topics.unwrap_or(true);
         let engine = engine.with(WriteCheckManager::new(new_checks, may_create_topics));
+
         accumulator.set_metrics(client.metrics());
         client.metrics().lock().describe_client(
             "transactional_id",
@@ -163,9 +167,8 @@ impl ProducerEngine {
             engine.with_metrics(MetricsRole::Producer, &config.client, seed, move |sensors| {
                 producer_metrics::probe(&pool, &metadata, sensors);
             });
-        (
-            engine,
-            Arc::new(ProducerShared { config, accumulator, client, transactions, write_checks }),
-        )
+
+        let shared = ProducerShared { config, accumulator, client, transactions, write_checks };
+        (engine, Arc::new(shared))
     }
 }

@@ -99,6 +99,7 @@ impl From<AppendError> for Error {
                 return Self::new(cause.kind(), error.clone()).with_code(cause.code()).fatal(true);
             }
         };
+
         Self::new(kind, error).retriable(kind == ErrorKind::BufferFull)
     }
 }
@@ -157,7 +158,10 @@ pub enum ProduceError {
         code: ErrorCode,
     },
     /// delivery.timeout.ms has passed. If the batch was in flight, the broker may have written it.
-    #[error("{topic}-{partition}: not delivered within `delivery.timeout.ms` ({timeout:?}){}", because(.cause))]
+    #[error(
+        "{topic}-{partition}: not delivered within `delivery.timeout.ms` ({timeout:?}){}",
+        because(.cause)
+    )]
     TimedOut {
         /// The topic.
         topic: Arc<str>,
@@ -339,6 +343,7 @@ impl Error {
             .fatal(matches!(cause, ProduceError::Fatal { .. } | ProduceError::DriverLost))
             .of_producer();
         let error = if error.kind() == ErrorKind::Aborted { error.into_abortable() } else { error };
+
         match cause {
             ProduceError::Refused { topic, partition, .. }
             | ProduceError::InvalidRecord { topic, partition, .. }

@@ -45,6 +45,7 @@ impl IdempotenceManager {
             None if turn.client.network.state(source) == ConnectionState::Ready => return,
             None => false,
         };
+
         self.unconfirmed_source = None;
         if !is_same_cluster {
             turn.state.clear_identity();
@@ -71,6 +72,7 @@ impl RequestManager<ProducerState> for IdempotenceManager {
                 hedge_after: Some(ASK_ANOTHER_AFTER),
                 ..UnsentRequest::new(request, Instant::FAR_FUTURE)
             };
+
             self.is_early = turn.client.metadata.first_source().is_none();
             self.request = Some(turn.client.submit(Target::Any, request, turn.now));
         }
@@ -81,8 +83,10 @@ impl RequestManager<ProducerState> for IdempotenceManager {
     /// old id to another producer (behaviour metadata_62).
     fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut Turn<'_, ProducerState>) {
         self.confirm_source(turn);
+
         let Some(id) = turn.client.metadata.cluster().expected_id() else { return };
-        if self.cluster_id.replace(Arc::clone(id)).is_some_and(|former| former != *id) {
+        let former = self.cluster_id.replace(Arc::clone(id));
+        if former.is_some_and(|former| former != *id) {
             turn.state.clear_identity();
         }
     }
@@ -101,14 +105,19 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             }
             Err(failure) => return turn.client.retry_failed(completion, &failure, turn.now),
         };
+
         match response.error_code {
             ErrorCode::NONE => {
                 self.request = None;
                 let id = response.producer_id;
                 let epoch = response.producer_epoch;
                 turn.state.set_identity(ProducerIdentity { id, epoch });
-                self.unconfirmed_source =
-                    completion.node.map(|node| node.id).filter(|id| self.is_early && *id < 0);
+
+                // Bootstrap addresses have negative ids.
+                self.unconfirmed_source = match completion.node {
+                    Some(node) if self.is_early && node.id < 0 => Some(node.id),
+                    _ => None,
+                };
                 self.confirm_source(turn);
             }
             // Retry, because another request can do no harm and might succeed.
@@ -132,9 +141,9 @@ impl RequestManager<ProducerState> for IdempotenceManager {
 }
 
 /// The text for CLUSTER_AUTHORIZATION_FAILED, with the possible solutions.
-pub(crate) const NOT_AUTHORIZED: &str = "not authorized to produce idempotently: grant this client's principal IDEMPOTENT_WRITE on \
-    the cluster, or WRITE on the topics with brokers from 2.8 on, or set \
-    `enable.idempotence=false`";
+pub(crate) const NOT_AUTHORIZED: &str = "not authorized to produce idempotently: grant this \
+    client's principal IDEMPOTENT_WRITE on the cluster, or WRITE on the topics with brokers from \
+    2.8 on, or set `enable.idempotence=false`";
 
 fn no_idempotence(failure: &RequestFailure) -> ProduceError {
     let cause = format!(

@@ -125,11 +125,8 @@ impl OpenBatch {
 
     /// Puts a mark behind the current records, unless the previous mark is younger than `spacing`.
     pub(super) fn mark_age(&mut self, spacing: Duration, now: Instant) {
-        let previous = self
-            .marks
-            .last()
-            .copied()
-            .unwrap_or(AgeMark { records: 0, at: self.appended_at.first });
+        let start = AgeMark { records: 0, at: self.appended_at.first };
+        let previous = self.marks.last().copied().unwrap_or(start);
         if self.timed_records > previous.records && now >= previous.at + spacing {
             self.marks.push(AgeMark { records: self.timed_records, at: self.appended_at.last });
         }
@@ -155,7 +152,9 @@ impl OpenBatch {
     pub(super) fn grow(&mut self, needed: usize, max_batch: usize) -> bool {
         let bytes = (self.memory.bytes() * 2).min(max_batch).max(needed);
         let Some(buffer) = self.memory.grow_batch_to(bytes) else { return false };
+
         if buffer.capacity() == 0 {
+            // The pool has no unused buffer of this size.
             self.builder.reserve_to(self.memory.bytes());
         } else {
             self.memory.recycle(self.builder.move_to(buffer));
@@ -169,6 +168,7 @@ impl OpenBatch {
         if self.builder.len() * 4 > self.memory.bytes() {
             return None;
         }
+
         let unused = self.memory.shrink_batch_to(self.builder.len());
         self.builder.shrink_to(self.memory.bytes());
         Some(unused)
@@ -180,6 +180,7 @@ impl OpenBatch {
             bug!("cannot decode an open batch to cut it");
             return vec![self];
         };
+
         let mut batches = Vec::new();
         let mut pieces = Vec::new();
         let mut first = 0;
@@ -187,18 +188,22 @@ impl OpenBatch {
             builder.shrink_to(builder.len());
             let completer = self.completer.piece();
             pieces.push(Piece { first, base: 0, completion: Arc::clone(completer.completion()) });
+
             let memory = pool.force(builder.len(), self.memory.account());
             let timed_records = builder.record_count();
             let end = first + timed_records;
             let appended_at = AppendTimes { last: self.appended_by(end), ..self.appended_at };
+
             let inner_marks =
                 self.marks.iter().filter(|mark| first < mark.records && mark.records < end);
             let marks = inner_marks
                 .map(|mark| AgeMark { records: mark.records - first, ..*mark })
                 .collect();
+
             batches.push(Self { builder, memory, completer, appended_at, timed_records, marks });
             first = end;
         }
+
         self.completer.complete(Outcome::Split(pieces));
         self.memory.recycle(self.builder.into_buffer());
         batches
@@ -211,10 +216,12 @@ impl OpenBatch {
                 (BatchLimit { bytes: usize::MAX, expected_bytes: usize::MAX }, Some(records))
             }
         };
+
         let mut parts: Vec<BatchBuilder> = Vec::new();
         let mut size = limit.bytes;
         for (index, record) in (0..).zip(self.decode()?.records(usize::MAX)?) {
             let record = record?;
+
             let has_room =
                 parts.last().is_some_and(|last| last.len() + last.size_of(&record) <= size);
             if !has_room || boundary == Some(index) {
@@ -223,6 +230,7 @@ impl OpenBatch {
                 }
                 parts.push(BatchBuilder::new(Vec::with_capacity(size.min(self.builder.len()))));
             }
+
             if let Some(builder) = parts.last_mut() {
                 builder.append_record(&record);
             }

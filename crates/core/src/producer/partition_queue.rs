@@ -1,5 +1,5 @@
-//! [`PartitionQueue`]: the records of one partition that were not sent yet. Callers append batches, and the
-//! driver takes them.
+//! [`PartitionQueue`]: the records of one partition that were not sent yet. Callers append batches,
+//! and the driver takes them.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -125,6 +125,7 @@ impl PartitionQueue {
     ) -> Self {
         // The smallest possible batch with a record.
         let batch_size = batch_size.max(BATCH_HEADER_LEN + 1);
+
         let state = QueueState {
             open: None,
             full: VecDeque::new(),
@@ -143,6 +144,7 @@ impl PartitionQueue {
             is_awaited: AtomicBool::new(false),
             is_leader_busy: AtomicBool::new(false),
         };
+
         Self {
             state: Mutex::new(state),
             hints,
@@ -177,9 +179,12 @@ impl PartitionQueue {
         if state.open.is_none() && state.full.is_empty() {
             self.hints.oldest.store(batch.appended_at.first.as_nanos(), Ordering::Relaxed);
         }
+
+        // A limit that was lowered after MESSAGE_TOO_LARGE ends after `LOWERED_FOR`.
         if state.max_batch < self.max_batch && batch.appended_at.first >= state.lowered_until {
             state.max_batch = self.max_batch;
         }
+
         self.close_open(state, batch.appended_at.first);
         state.open = Some(batch);
         state.can_grow = true;
@@ -211,6 +216,7 @@ impl PartitionQueue {
             if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
         let batch = state.open.as_mut()?;
         let before = batch.builder.len();
+
         // The first record of a batch always fits, because the batch was created for its size.
         if !batch.builder.is_empty() {
             let after = before + needed;
@@ -221,6 +227,7 @@ impl PartitionQueue {
                 return None;
             }
         }
+
         let Record { key, value, headers, .. } = *record;
         let index = match record.forwarded_headers {
             None => batch.builder.append(timestamp, key, value, headers),
@@ -228,9 +235,11 @@ impl PartitionQueue {
                 batch.builder.append_forwarding(timestamp, key, value, forwarded, headers)
             }
         };
+
         let after = batch.builder.len();
         let sizes = &mut batch.completer.sizes;
         sizes.largest_record = sizes.largest_record.max(after - before);
+
         let crossed = |size: usize| before < size && after >= size;
         let mut wake_size = self.hints.wake_size.load(Ordering::Relaxed);
         let is_at_limit = self.is_at_limit(batch, state.max_batch);
@@ -240,6 +249,7 @@ impl PartitionQueue {
             self.hints.full.swap(true, Ordering::SeqCst);
             wake_size = self.hints.wake_size.load(Ordering::SeqCst);
         }
+
         let became_ready = crossed(wake_size) || is_at_limit;
         Some(Appended { index, bytes: after - before, became_ready })
     }
@@ -346,13 +356,15 @@ impl PartitionQueue {
         if is_failing && let Some(cut) = state.oldest_batch()?.cut_by_age() {
             self.cut_oldest(&mut state, cut, pool);
         }
+
         let limit = limit.at_most(state.max_batch);
         let first = &state.oldest_batch()?.builder;
         if first.len() > limit.bytes && first.record_count() > 1 {
             self.cut_oldest(&mut state, Cut::BySize(limit), pool);
         }
-        let first = state.oldest_batch();
-        if first.is_none_or(|first| !room.fits(first.builder.len(), first.builder.record_count())) {
+
+        let first = &state.oldest_batch()?.builder;
+        if !room.fits(first.len(), first.record_count()) {
             return None;
         }
         self.take_from(state)
@@ -361,7 +373,9 @@ impl PartitionQueue {
     /// Replaces the oldest batch by its pieces. The lock is released while the records are copied.
     fn cut_oldest(&self, state: &mut MutexGuard<'_, QueueState>, cut: Cut, pool: &Arc<BufferPool>) {
         let Some(whole) = state.full.pop_front().or_else(|| state.open.take()) else { return };
-        for piece in MutexGuard::unlocked(state, || whole.cut(cut, pool)).into_iter().rev() {
+
+        let pieces = MutexGuard::unlocked(state, || whole.cut(cut, pool));
+        for piece in pieces.into_iter().rev() {
             state.full.push_front(piece);
         }
         self.update_hints(state);
@@ -377,6 +391,7 @@ impl PartitionQueue {
         state.last_batch = batch.as_ref().map_or(0, |batch| batch.builder.len());
         self.update_hints(&state);
         drop(state);
+
         if let Some(batch) = &mut batch {
             batch.completer.set_records(batch.builder.record_count());
             batch.completer.sizes.batch = batch.builder.len();
@@ -391,8 +406,10 @@ impl PartitionQueue {
         let oldest = next.map_or(u64::MAX, |next| next.appended_at.first.as_nanos());
         let full = self.is_oldest_closed(state)
             || next.is_some_and(|next| next.builder.len() >= self.batch_size);
+
         self.hints.oldest.store(oldest, Ordering::Relaxed);
         self.hints.full.store(full, Ordering::Relaxed);
+
         if state.open.is_none() {
             self.hints.is_awaited.store(false, Ordering::Relaxed);
         }
@@ -410,14 +427,18 @@ impl PartitionQueue {
         let mut state = self.lock_at(now);
         let Some(oldest) = state.oldest_batch() else { return Err(now + timeout) };
         let expires_at = oldest.appended_by(1) + timeout;
+
         if now < expires_at {
             return Err(expires_at);
         }
+
+        // If the youngest records still have time, only the oldest ones are cut off and fail.
         if now < oldest.appended_at.last + timeout
             && let Some(cut) = oldest.cut_by_age()
         {
             self.cut_oldest(&mut state, cut, pool);
         }
+
         self.take_from(state).ok_or(expires_at)
     }
 
@@ -425,16 +446,18 @@ impl PartitionQueue {
     /// batch adds it again. Returns whether it is empty.
     pub(crate) fn unlist_if_empty(&self) -> bool {
         let mut state = self.state.lock();
-        let empty = state.open.is_none() && state.full.is_empty();
-        if empty {
-            state.listed = false;
-            state.full = VecDeque::new();
-            // The Sender no longer updates these hints. The next batch must wake it if it is full
-            // or awaited before the Sender has seen it.
-            self.set_wake_size(self.batch_size);
-            self.set_leader_busy(false);
+        if state.open.is_some() || !state.full.is_empty() {
+            return false;
         }
-        empty
+
+        state.listed = false;
+        state.full = VecDeque::new();
+
+        // The Sender no longer updates these hints. The next batch must wake it if it is full
+        // or awaited before the Sender has seen it.
+        self.set_wake_size(self.batch_size);
+        self.set_leader_busy(false);
+        true
     }
 
     /// Limits the size of batches for a time, after the broker has refused a larger one. Returns
@@ -457,11 +480,17 @@ impl PartitionQueue {
         let state = &mut *guard;
         let Some(batch) = &mut state.open else { return };
         batch.mark_age(precision / 2, now);
-        let stops_growing =
-            now >= batch.appended_at.first + precision && std::mem::take(&mut state.can_grow);
-        if stops_growing && batch.memory.bytes() > 2 * self.batch_size {
+
+        if now < batch.appended_at.first + precision || !state.can_grow {
+            return;
+        }
+        state.can_grow = false;
+
+        if batch.memory.bytes() > 2 * self.batch_size {
             state.last_batch = batch.builder.len();
             let unused = batch.take_unused_memory();
+
+            // Returning memory wakes the callers that wait for it, so release the lock first.
             drop(guard);
             drop(unused);
         }

@@ -56,13 +56,21 @@ pub(crate) struct PartitionSequence {
     /// older).
     pub(crate) was_sent_by_name: bool,
     /// The sequences of former topics. Outdated metadata may return to one of them.
-    former_topics: Vec<(Uuid, ProducerIdentity, i32)>,
+    former_topics: Vec<FormerTopic>,
     /// The position (`ProducerBatch::order`) of a batch that has failed, and may have left a gap in
     /// the sequence numbers. The responses to the following batches show whether there is a gap.
     /// Until then, the producer sends no new batch (behaviour idempotence_33).
     unresolved: Option<u64>,
     leader_check: Option<LeaderCheck>,
     last_acknowledgement: Option<Acknowledgement>,
+}
+
+/// Where the sequence stood when its topic was replaced.
+#[derive(Clone, Copy, Debug)]
+struct FormerTopic {
+    id: Uuid,
+    identity: ProducerIdentity,
+    next: i32,
 }
 
 /// The latest acknowledgement in this sequence. It does not prove that earlier batches were
@@ -112,10 +120,12 @@ impl PartitionSequence {
         if batch.sequence.is_some() {
             return;
         }
+
         if self.identity.is_none() {
             self.identity = Some(current);
             self.is_probing = true;
         }
+
         let identity = self.identity.unwrap_or(current);
         batch.sequence = Some(Sequence { identity, base: self.next });
         let records = i32::try_from(batch.records).unwrap_or(i32::MAX);
@@ -129,6 +139,7 @@ impl PartitionSequence {
         self.leader_check = None;
         let highest = self.last_acknowledgement.map_or(order, |last| last.order.max(order));
         self.last_acknowledgement = Some(Acknowledgement { node, at: now, order: highest });
+
         if self.unresolved.is_some_and(|unresolved| unresolved <= order) {
             self.unresolved = None;
         }
@@ -195,6 +206,7 @@ impl PartitionSequence {
         if metadata.cluster().nodes().len() < 2 {
             return true;
         }
+
         let Some(check) = self.leader_check else { return false };
         check.node == node
             && leader == Some(node)
@@ -223,6 +235,7 @@ impl PartitionSequence {
             self.former_topic_id = self.former_topic_id.or(Some(former));
             self.invalidate();
         }
+
         if self.identity.is_none() {
             self.restore_former_sequence(id, waiting, policy);
         }
@@ -254,13 +267,15 @@ impl PartitionSequence {
         policy: Policy,
     ) {
         let Some(identity) = self.identity else { return };
+
         if self.former_topics.len() == FORMER_TOPICS_MAX {
-            let (forgotten, ..) = self.former_topics.remove(0);
+            let forgotten = self.former_topics.remove(0).id;
             for batch in &mut *waiting {
                 batch.former_sequences.retain(|former| former.topic_id != forgotten);
             }
         }
-        self.former_topics.push((topic_id, identity, self.next));
+        self.former_topics.push(FormerTopic { id: topic_id, identity, next: self.next });
+
         for batch in waiting {
             if let Some(sequence) = batch.sequence {
                 let attempted_epoch = batch.attempted_epoch;
@@ -283,19 +298,22 @@ impl PartitionSequence {
         waiting: &mut VecDeque<ProducerBatch>,
         policy: Policy,
     ) {
-        let Some(place) = self.former_topics.iter().position(|(former, ..)| *former == id) else {
+        let Some(place) = self.former_topics.iter().position(|former| former.id == id) else {
             return;
         };
-        let (_, identity, next) = self.former_topics.remove(place);
+
+        let FormerTopic { identity, next, .. } = self.former_topics.remove(place);
         self.identity = Some(identity);
         self.next = next;
         self.is_probing = true;
+
         for batch in waiting {
             let Some(place) =
                 batch.former_sequences.iter().position(|former| former.topic_id == id)
             else {
                 continue;
             };
+
             let former = batch.former_sequences.remove(place);
             batch.sequence = Some(former.sequence);
             batch.attempted_topic = id;
@@ -318,20 +336,25 @@ impl PartitionSequence {
         policy: Policy,
         state: &mut ProducerState,
     ) {
-        if !self.is_unresolved()
-            || (self.former_topic_id.is_none() && waiting.iter().any(ProducerBatch::is_in_doubt))
-        {
+        if !self.is_unresolved() {
             return;
         }
+
+        // A doubt about the log of a former topic does not matter for the new one.
+        if !self.belongs_to_former_topic() && waiting.iter().any(ProducerBatch::is_in_doubt) {
+            return;
+        }
+
         let former_topic_id = self.former_topic_id.take();
         let acknowledgement = self.last_acknowledgement.take();
         match (former_topic_id, acknowledgement) {
             (Some(former), _) => self.save_former_sequence(former, waiting, policy),
             (None, Some(acknowledgement)) => {
-                handle_overtaken(waiting, acknowledgement.order, policy)
+                handle_overtaken(waiting, acknowledgement.order, policy);
             }
             (None, None) => {}
         }
+
         if let Some(identity) = self.identity.take() {
             state.bump(identity);
         }
@@ -342,6 +365,7 @@ impl PartitionSequence {
         for batch in &mut *waiting {
             batch.sequence = None;
         }
+
         if former_topic_id.is_some() {
             self.restore_former_sequence(topic_id, waiting, policy);
         }
@@ -356,13 +380,21 @@ fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64, policy: P
         if batch.order >= order {
             return true;
         }
+
         let topic = Arc::clone(batch.completion().topic());
         let partition = batch.completion().partition();
         if batch.apply(BatchEvent::Overtaken, policy) != Action::Fail {
-            tracing::warn!(%topic, partition, "a batch is written after later ones: the leader had lost the producer's state");
+            tracing::warn!(
+                %topic,
+                partition,
+                "a batch is written after later ones: the leader had lost the producer's state"
+            );
             return true;
         }
-        let message = Some("the leader has lost the producer's state, so it is unknown whether it has the record".into());
+
+        let message = "the leader has lost the producer's state, so it is unknown whether it has \
+                       the record";
+        let message = Some(message.into());
         let code = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
         batch.complete(Outcome::Failed(ProduceError::Refused { topic, partition, code, message }));
         false

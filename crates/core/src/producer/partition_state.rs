@@ -70,17 +70,23 @@ pub(crate) struct PartitionState {
 /// It belongs to the partition, because only the oldest batch is retried, while all later ones wait
 /// behind it and expire for its reason.
 #[derive(Debug, Default)]
-pub(crate) struct LastError(Option<(Instant, Arc<str>)>);
+pub(crate) struct LastError(Option<FailedAttempt>);
+
+#[derive(Debug)]
+struct FailedAttempt {
+    failed_at: Instant,
+    error: Arc<str>,
+}
 
 impl LastError {
     pub(crate) fn set(&mut self, error: Arc<str>, now: Instant) {
-        self.0 = Some((now, error));
+        self.0 = Some(FailedAttempt { failed_at: now, error });
     }
 
     /// Returns the error, unless it is older than the batch that was created at this time.
     pub(crate) fn since(&self, created_at: Instant) -> Option<Arc<str>> {
-        let (failed_at, error) = self.0.as_ref()?;
-        (*failed_at >= created_at).then(|| Arc::clone(error))
+        let last = self.0.as_ref()?;
+        if last.failed_at >= created_at { Some(Arc::clone(&last.error)) } else { None }
     }
 }
 
@@ -213,22 +219,32 @@ impl PartitionState {
         if self.awaits_addition || (policy.guarantee == Guarantee::Ordered && in_flight > 0) {
             return Some(BlockReason::UntilEvent);
         }
+
         if policy.is_idempotent() && in_flight > 0 {
             // Wait while earlier batches are in flight to another broker. The leader does not have
             // them, so it would only report a sequence gap.
-            let elsewhere = self.in_flight_node() != self.leader;
-            if elsewhere || self.sequence.is_probing || in_flight >= IDEMPOTENT_IN_FLIGHT_MAX {
+            let is_in_flight_elsewhere = self.in_flight_node() != self.leader;
+            if is_in_flight_elsewhere
+                || self.sequence.is_probing
+                || in_flight >= IDEMPOTENT_IN_FLIGHT_MAX
+            {
                 return Some(BlockReason::UntilEvent);
             }
         }
+
         let Some((_, first)) = self.next_waiting() else {
+            // No new batch is sent while the sequence may have a gap.
             return self.sequence.is_unresolved().then_some(BlockReason::UntilEvent);
         };
+
         // A new leader does not have to wait for the backoff after the old leader's failure
         // (KIP-951).
-        let new_leader =
+        let has_new_leader =
             first.attempted_epoch.is_some() && self.leader_epoch > first.attempted_epoch;
-        (now < first.retry_at && !new_leader).then_some(BlockReason::Until(first.retry_at))
+        if now < first.retry_at && !has_new_leader {
+            return Some(BlockReason::Until(first.retry_at));
+        }
+        None
     }
 
     /// The waiting batch to send next, with its index. While the sequence is unresolved, only
@@ -275,8 +291,8 @@ impl PartitionState {
     /// Sets the topic's id. A different id means that the topic was recreated with a new log.
     pub(crate) fn set_topic_id(&mut self, id: Uuid, policy: Policy) {
         if !id.is_zero() && id != self.topic_id {
-            let left = std::mem::replace(&mut self.topic_id, id);
-            self.sequence.change_topic(left, id, &mut self.waiting, policy);
+            let former = std::mem::replace(&mut self.topic_id, id);
+            self.sequence.change_topic(former, id, &mut self.waiting, policy);
         }
     }
 

@@ -13,6 +13,7 @@ pub fn murmur2(data: &[u8]) -> i32 {
     const SEED: u32 = 0x9747_b28c;
     const M: u32 = 0x5bd1_e995;
     const R: u32 = 24;
+
     let mut h = SEED ^ (data.len() as u32);
     let (words, rest) = data.as_chunks::<4>();
     for word in words {
@@ -20,12 +21,14 @@ pub fn murmur2(data: &[u8]) -> i32 {
         k = (k ^ (k >> R)).wrapping_mul(M);
         h = h.wrapping_mul(M) ^ k;
     }
+
     if !rest.is_empty() {
         for (i, byte) in rest.iter().enumerate() {
             h ^= u32::from(*byte) << (8 * i);
         }
         h = h.wrapping_mul(M);
     }
+
     h ^= h >> 13;
     h = h.wrapping_mul(M);
     (h ^ (h >> 15)).cast_signed()
@@ -63,11 +66,13 @@ impl PartitionLoad {
     /// topic must not be selected.
     pub fn for_subset(queues: &[(i32, u64)]) -> Option<Self> {
         let longest = queues.iter().map(|(_, length)| *length).max()?;
+
         let mut sum = 0;
         let cumulative = queues.iter().map(|(_, length)| {
             sum += longest + 1 - length;
             sum
         });
+
         Some(Self {
             cumulative: cumulative.collect(),
             partitions: queues.iter().map(|(id, _)| *id).collect(),
@@ -129,10 +134,11 @@ impl BuiltInPartitioner {
     #[inline]
     pub fn partition(&self, topic: &TopicInfo) -> Option<i32> {
         let current = self.current.load(Ordering::Relaxed);
-        let usable = topic
+        // A partition without a leader is kept only if no other one has a leader either.
+        let is_usable = topic
             .partition(current)
-            .is_some_and(|p| p.leader.is_some() || topic.available.is_empty());
-        if usable { Some(current) } else { self.switch(current, topic) }
+            .is_some_and(|partition| partition.leader.is_some() || topic.available.is_empty());
+        if is_usable { Some(current) } else { self.switch(current, topic) }
     }
 
     /// Selects another partition after `from` has received batch.size bytes, unless another thread
@@ -171,40 +177,51 @@ impl BuiltInPartitioner {
 
     fn choose(&self, from: i32, topic: &TopicInfo) -> Option<i32> {
         let Some(policy) = self.policy.upgrade() else { return self.choose_randomly(topic) };
+
         let load = self.load.load();
         let usable = load.as_deref().map_or(&topic.available[..], |load| &load.partitions[..]);
         let starting_at = |index: usize| usable[index..].iter().chain(&usable[..index]).copied();
         let leader = |partition: i32| topic.partition(partition)?.leader;
+
         let preferred = match &*policy {
-            PartitionPolicy::RoundRobin => starting_at(usable.partition_point(|id| *id <= from))
-                .find(|id| leader(*id).is_some()),
+            PartitionPolicy::RoundRobin => {
+                let next_index = usable.partition_point(|id| *id <= from);
+                starting_at(next_index).find(|id| leader(*id).is_some())
+            }
             PartitionPolicy::LocalRack { rack, metadata } => {
                 let view = metadata.view();
                 let rack_of = |partition| view.cluster.node(leader(partition)?)?.rack.as_deref();
+
                 let random = (0..RACK_ATTEMPTS).filter_map(|_| self.choose_randomly(topic));
                 let all = starting_at(self.next_random() as usize % usable.len().max(1));
                 random.chain(all).find(|id| rack_of(*id) == Some(rack.as_str()))
             }
         };
+
         preferred.or_else(|| self.choose_randomly(topic))
     }
 
     fn next_random(&self) -> u64 {
+        // The increment of SplitMix64.
         splitmix64(self.random.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed))
     }
 
     fn choose_randomly(&self, topic: &TopicInfo) -> Option<i32> {
         let random = self.next_random();
+
         if let Some(load) = &*self.load.load()
             && let Some(partition) = load.pick(random)
             && topic.partition(partition).is_some_and(|p| p.leader.is_some())
         {
             return Some(partition);
         }
+
         if topic.available.is_empty() {
+            // No partition has a leader, so all are equally good.
             let count = topic.partitions.len() as u64;
             return (count > 0).then(|| (random % count) as i32);
         }
+
         topic.available.get((random % topic.available.len() as u64) as usize).copied()
     }
 }
@@ -238,6 +255,7 @@ impl KeyPartitioner {
             Self::Murmur2 | Self::Murmur2Random => murmur2(bytes).cast_unsigned() & 0x7fff_ffff,
             Self::Fnv1a | Self::Fnv1aRandom => fnv1a(bytes),
         };
+
         let count = u32::try_from(count).unwrap_or(u32::MAX).max(1);
         i32::try_from(hash % count).ok()
     }

@@ -13,7 +13,7 @@ use super::batch_state::{
     Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError,
 };
 use super::buffer_pool::BufferPool;
-use super::completion::Outcome;
+use super::completion::{Outcome, RefusedRecord};
 use super::error::encoding_error_kind;
 use super::idempotence_manager::NOT_AUTHORIZED;
 use super::partition_state::{InFlightBatch, PartitionState};
@@ -63,10 +63,14 @@ impl PartitionState {
     ) {
         batch.attempts = batch.attempts.saturating_add(1);
         batch.completion().note_sent();
+
+        // A batch in doubt remembers its highest leader epoch, so that the denial of a leader with
+        // an older one is not believed.
         if !(batch.is_in_doubt() && self.has_stale_leader_epoch(&batch)) {
             batch.attempted_topic = self.topic_id;
             batch.attempted_epoch = self.leader_epoch;
         }
+
         // Several batches in flight stay in order only because the leader rejects a batch that
         // follows a missing one. A leader without state for this producer does not do that. If it
         // rejected 0..=9 with NOT_ENOUGH_REPLICAS and then accepted 10..=19, the first batch could
@@ -74,6 +78,7 @@ impl PartitionState {
         // ago, the next batch waits for the result of this one (behaviour idempotence_61).
         self.sequence.is_probing |=
             self.in_flight.is_empty() && !self.sequence.is_known_to(node, now);
+
         self.in_flight.push_back(InFlightBatch { token, node, topic_id: self.topic_id, batch });
     }
 
@@ -87,10 +92,12 @@ impl PartitionState {
     ) -> Action {
         // A broker may still read an earlier copy of the batch (behaviour transactions_22).
         context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
+
         let event =
             BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
         let action = batch.apply(event, context.policy);
         self.is_failing = action != Action::Complete;
+
         match action {
             Action::Complete => {
                 self.acknowledge(&batch, result.for_records(&batch, action), node, context.now);
@@ -127,6 +134,7 @@ impl PartitionState {
                 context.state.fail(error);
             }
         }
+
         self.resolve(context.policy, context.state);
         action
     }
@@ -139,6 +147,7 @@ impl PartitionState {
         } else {
             BatchSize::Normal
         };
+
         BatchContext {
             attempts: batch.attempts.saturating_sub(batch.early_attempts.count()),
             size,
@@ -171,19 +180,21 @@ impl PartitionState {
         let sealed = batch.seal(context.pool, context.state.is_transactional());
         match sealed.and_then(|_| batch.split(target, context.compression_level, context.pool)) {
             Ok(pieces) => {
-                tracing::debug!(?self.queue, size, pieces = pieces.len(), "the batch was too large and was split");
+                tracing::debug!(
+                    ?self.queue,
+                    size,
+                    pieces = pieces.len(),
+                    "the batch was too large and was split"
+                );
                 pieces.into_iter().for_each(|piece| self.requeue(piece));
             }
             Err(error) => {
-                let topic = Arc::clone(&self.queue.topic);
-                let partition = self.queue.partition;
                 let cause =
-                    format!("the batch is too large for the broker and cannot be split: {error}")
-                        .into();
+                    format!("the batch is too large for the broker and cannot be split: {error}");
                 let error = ProduceError::Encoding {
-                    topic,
-                    partition,
-                    cause,
+                    topic: Arc::clone(&self.queue.topic),
+                    partition: self.queue.partition,
+                    cause: cause.into(),
                     kind: encoding_error_kind(&error),
                 };
                 self.sequence.fail(&batch, Outcome::Failed(error));
@@ -200,12 +211,14 @@ impl PartitionState {
         // The batch now has fewer records, which leaves a gap in the sequence numbers before the
         // next batch.
         self.sequence.invalidate();
+
         if let Outcome::Refused { code, records } = &failure
             && let Ok(valid) =
                 batch.remove_invalid(*code, records, context.compression_level, context.pool)
         {
             return self.requeue(valid);
         }
+
         bug!("cannot remove the invalid records from a batch of {:?}", self.queue);
         batch.complete(failure);
     }
@@ -224,10 +237,10 @@ impl AttemptResult {
         match *self {
             Self::Acknowledged { .. } => AttemptOutcome::Acknowledged,
             Self::Error { ref response, is_leader_confirmed } => {
+                let invalid_count = invalid_records(batch, response).len();
                 AttemptOutcome::Error(BrokerError {
                     code: response.error_code,
-                    names_some_records: (1..batch.records as usize)
-                        .contains(&invalid_records(batch, response).len()),
+                    names_some_records: 0 < invalid_count && invalid_count < batch.records as usize,
                     has_log_start_offset: response.log_start_offset >= 0,
                     is_leader_confirmed,
                 })
@@ -243,7 +256,8 @@ impl AttemptResult {
     fn for_records(&self, batch: &ProducerBatch, action: Action) -> Outcome {
         let topic = || Arc::clone(batch.completion().topic());
         let partition = batch.completion().partition();
-        Outcome::Failed(match self {
+
+        let error = match self {
             &Self::Acknowledged { base_offset, log_append_time } => {
                 return Outcome::Acknowledged { base_offset, log_append_time };
             }
@@ -255,8 +269,12 @@ impl AttemptResult {
                 let code = response.error_code;
                 let records = invalid_records(batch, response);
                 if !records.is_empty() {
-                    return Outcome::Refused { code, records: records.into_iter().collect() };
+                    let records = records
+                        .into_iter()
+                        .map(|(index, message)| RefusedRecord { index, message });
+                    return Outcome::Refused { code, records: records.collect() };
                 }
+
                 let message = response.error_message.as_deref().map(Arc::from);
                 ProduceError::Refused { topic: topic(), partition, code, message }
             }
@@ -266,13 +284,15 @@ impl AttemptResult {
             Self::NotSent { cause } => {
                 ProduceError::Unusable { topic: topic(), partition, cause: Arc::clone(cause) }
             }
-        })
+        };
+        Outcome::Failed(error)
     }
 }
 
 /// The size of the pieces of a batch that a broker has refused.
 pub(crate) fn split_target(size: usize, batch_size: usize) -> usize {
-    if size > batch_size { batch_size } else { size / 2 }.max(1)
+    let target = if size > batch_size { batch_size } else { size / 2 };
+    target.max(1)
 }
 
 /// The backoff before the next attempt. No age is checked here, because the Sender fails waiting
@@ -283,10 +303,13 @@ fn retry_pause(
     context: &AttemptContext<'_>,
 ) -> Duration {
     let policy = context.policy;
+    let may_be_new_partition = batch.order == 0 && batch.attempted_epoch == Some(0);
+
     let retries = batch.attempts.saturating_sub(1);
     // The clone gives all batches of a request the same jitter, so that they are sent again in one
     // request.
     let usual = context.backoff.clone().after(retries);
+
     match code {
         Some(ErrorCode::CONCURRENT_TRANSACTIONS)
             if policy.guarantee == Guarantee::Transactional
@@ -297,7 +320,7 @@ fn retry_pause(
         // Kafka announces a new partition a few milliseconds before its leader has the log
         // (behaviour accumulator_25).
         Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-            if (batch.order, batch.attempted_epoch) == (0, Some(0))
+            if may_be_new_partition
                 && policy.retries.saturating_sub(batch.attempts) >= NEW_PARTITION_MIN_RETRIES =>
         {
             usual.min(NEW_PARTITION_BACKOFF * 2_u32.saturating_pow(retries))

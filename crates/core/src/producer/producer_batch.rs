@@ -1,4 +1,5 @@
-//! [`ProducerBatch`]: a batch that the Sender has taken, with its bytes, sequence number and attempts.
+//! [`ProducerBatch`]: a batch that the Sender has taken, with its bytes, sequence number and
+//! attempts.
 //!
 //! Kafka: `ProducerBatch`.
 
@@ -13,7 +14,7 @@ use milena_protocol::{ErrorCode, Uuid};
 
 use super::batch_state::{Action, BatchEvent, BatchState, decide};
 use super::buffer_pool::{BufferPool, QueueId, Reservation};
-use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece};
+use super::completion::{BatchCompletion, Completer, OriginalSizes, Outcome, Piece, RefusedRecord};
 use super::open_batch::{AppendTimes, OpenBatch};
 use super::policy::Policy;
 use crate::invariant::bug;
@@ -118,6 +119,13 @@ enum Body {
     Nothing,
 }
 
+/// Where a record goes when the invalid records of its batch are removed.
+struct NewPlace {
+    /// The index among the valid records, or among the invalid ones.
+    index: u32,
+    is_valid: bool,
+}
+
 impl ProducerBatch {
     pub(crate) fn new(batch: OpenBatch, order: u64) -> Self {
         let OpenBatch { builder, memory, completer, appended_at, .. } = batch;
@@ -206,6 +214,7 @@ impl ProducerBatch {
                 Bytes::new()
             }
         };
+
         self.body = Body::Sealed { bytes: sealed.clone(), sequence: self.sequence };
         Ok(sealed)
     }
@@ -225,25 +234,26 @@ impl ProducerBatch {
         // The records are the caller's own, so decompression needs no limit.
         let pieces = split(&whole, max_size, level, usize::MAX)?;
         self.body = Body::Nothing;
+
+        let mut batches = Vec::with_capacity(pieces.len());
         let mut first = 0;
-        let batches: Vec<Self> = pieces
-            .into_iter()
-            .map(|piece| {
-                let memory = pool.force(piece.len(), self.account);
-                let order = self.order + u64::from(first);
-                let completer = self.completer.piece();
-                completer.set_records(piece.record_count());
-                let batch = Self {
-                    sequence: self.sequence.map(|sequence| sequence.after(first)),
-                    attempted_epoch: self.attempted_epoch,
-                    attempted_topic: self.attempted_topic,
-                    state: self.state,
-                    ..Self::unsealed(completer, piece, memory, self.appended_at, order)
-                };
-                first += batch.records;
-                batch
-            })
-            .collect();
+        for piece in pieces {
+            let memory = pool.force(piece.len(), self.account);
+            let order = self.order + u64::from(first);
+            let completer = self.completer.piece();
+            completer.set_records(piece.record_count());
+
+            let batch = Self {
+                sequence: self.sequence.map(|sequence| sequence.after(first)),
+                attempted_epoch: self.attempted_epoch,
+                attempted_topic: self.attempted_topic,
+                state: self.state,
+                ..Self::unsealed(completer, piece, memory, self.appended_at, order)
+            };
+            first += batch.records;
+            batches.push(batch);
+        }
+
         let completions = batches.iter().map(|batch| {
             let first = u32::try_from(batch.order - self.order).unwrap_or(u32::MAX);
             Piece { first, base: 0, completion: Arc::clone(batch.completion()) }
@@ -260,40 +270,50 @@ impl ProducerBatch {
     pub(crate) fn remove_invalid(
         &self,
         code: ErrorCode,
-        invalid: &[(u32, Option<Arc<str>>)],
+        invalid: &[RefusedRecord],
         level: Option<i32>,
         pool: &Arc<BufferPool>,
     ) -> Result<Self, RecordsError> {
         let whole = self.decode()?;
         let mut builder = BatchBuilder::new(Vec::new());
-        // The index of each record in its new batch, and whether it is valid.
         let mut places = Vec::with_capacity(self.records as usize);
         for (index, record) in (0..).zip(whole.records(usize::MAX)?) {
-            places.push(match invalid.binary_search_by_key(&index, |(index, _)| *index) {
-                Ok(place) => (place as u32, false),
-                Err(_) => (builder.append_record(&record?), true),
+            places.push(match invalid.binary_search_by_key(&index, |refused| refused.index) {
+                Ok(place) => NewPlace { index: place as u32, is_valid: false },
+                Err(_) => NewPlace { index: builder.append_record(&record?), is_valid: true },
             });
         }
+
         let mut body = match whole.header().attributes.compression()? {
             Compression::None => builder.uncompressed(),
             codec => builder.compress(codec, level, Vec::new())?,
         };
         body.shrink_to_fit();
+
         let valid = self.completer.piece();
         let failed = self.completer.piece();
         valid.set_records(body.record_count());
         failed.set_records(self.records - body.record_count());
+
+        // The deliveries still refer to this batch. Each run of valid or invalid records becomes a
+        // piece that leads them to their new result.
         let mut runs: Vec<Piece> = Vec::new();
-        for (first, (base, is_valid)) in (0..).zip(places) {
-            let completion = if is_valid { valid.completion() } else { failed.completion() };
-            if runs.last().is_none_or(|last| !Arc::ptr_eq(&last.completion, completion)) {
-                runs.push(Piece { first, base, completion: Arc::clone(completion) });
+        for (first, place) in (0..).zip(places) {
+            let completion = if place.is_valid { valid.completion() } else { failed.completion() };
+            let continues_run =
+                runs.last().is_some_and(|last| Arc::ptr_eq(&last.completion, completion));
+            if !continues_run {
+                runs.push(Piece { first, base: place.index, completion: Arc::clone(completion) });
             }
         }
         self.completer.complete(Outcome::Split(runs));
-        let records =
-            (0..).zip(invalid).map(|(index, (_, message))| (index, message.clone())).collect();
+
+        let records = (0..)
+            .zip(invalid)
+            .map(|(index, refused)| RefusedRecord { index, message: refused.message.clone() })
+            .collect();
         failed.complete(Outcome::Refused { code, records });
+
         let memory = pool.force(body.len(), self.account);
         Ok(Self {
             state: self.state,
@@ -337,11 +357,13 @@ impl ProducerBatch {
         let Body::Sealed { bytes, sequence } = &self.body else {
             panic!("the batch is not sealed")
         };
+
         let completer = self.completer.piece();
         completer.set_records(self.records);
         if self.is_complete() {
             completer.complete(Outcome::Failed(super::ProduceError::Closed));
         }
+
         let body = Body::Sealed { bytes: bytes.clone(), sequence: *sequence };
         Self { completer, body, former_sequences: self.former_sequences.clone(), ..*self }
     }

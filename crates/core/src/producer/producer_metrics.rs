@@ -16,6 +16,7 @@ pub(super) fn record_request<'a>(
         let records = f64::from(batch.records);
         let size = batch.size() as f64;
         let original = batch.original_sizes();
+
         let values = [
             Some((SensorId::RecordsSent, records)),
             Some((SensorId::BatchSize, size)),
@@ -23,6 +24,7 @@ pub(super) fn record_request<'a>(
             (original.batch > 0).then(|| (SensorId::CompressionRate, size / original.batch as f64)),
         ];
         sensors.record_for_topic(batch.completion().topic(), values.into_iter().flatten());
+
         let queued = sensors.now() - batch.appended_at.first;
         sensors
             .client()
@@ -30,6 +32,7 @@ pub(super) fn record_request<'a>(
             .record(SensorId::RecordSize, original.largest_record as f64);
         all_records += records;
     }
+
     sensors.client().record(SensorId::RecordsPerRequest, all_records);
 }
 

@@ -41,11 +41,15 @@ impl ProducerState {
 
     /// When the open transaction times out (behaviour transactions_25).
     pub(crate) fn transaction_deadline(&self) -> Instant {
-        let started_at = self
-            .transaction
-            .started_at
-            .filter(|_| !self.settings.has_two_phases && self.transaction.ending_at.is_none());
-        started_at.map_or(Instant::FAR_FUTURE, |at| at + self.settings.timeout)
+        // A two-phase transaction has no timeout, and after EndTxn only the coordinator decides.
+        if self.settings.has_two_phases || self.transaction.ending_at.is_some() {
+            return Instant::FAR_FUTURE;
+        }
+
+        match self.transaction.started_at {
+            Some(started_at) => started_at + self.settings.timeout,
+            None => Instant::FAR_FUTURE,
+        }
     }
 
     /// Whether the open transaction is older than transaction.timeout.ms, even if its end has
@@ -77,6 +81,7 @@ impl ProducerState {
         if self.identity != Some(identity) {
             return;
         }
+
         self.identity =
             identity.epoch.checked_add(1).map(|epoch| ProducerIdentity { epoch, ..identity });
         tracing::info!(

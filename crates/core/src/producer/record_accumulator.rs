@@ -1,4 +1,5 @@
-//! [`RecordAccumulator`]: queues records in batches, one queue per partition, until the Sender takes them.
+//! [`RecordAccumulator`]: queues records in batches, one queue per partition, until the Sender
+//! takes them.
 //!
 //! Kafka: `RecordAccumulator`. All methods can be called from any thread. None of them blocks.
 //! buffer.memory limits the queued records.
@@ -39,6 +40,14 @@ pub enum Append {
     Appended(Delivery),
     /// buffer.memory is used up. Wait, and append again with the memory that the wait returns.
     NeedsMemory(MemoryWait),
+}
+
+/// The partition of a record, and how it was chosen.
+#[derive(Clone, Copy)]
+struct PartitionChoice {
+    partition: i32,
+    /// Whether the sticky partitioner chose it, so that any other partition would do as well.
+    is_sticky: bool,
 }
 
 /// The queues of all partitions.
@@ -127,9 +136,11 @@ impl RecordAccumulator {
         let size = record.batch_size_upper_bound();
         self.check(size, max_size, timestamp)?;
         topic.touch(now);
+
         if let Some(queues) = self.known_queues(topic) {
             return self.append_to(queues, topic, record, timestamp, now, size, memory);
         }
+
         let queues = self.queues.lock().topic(topic);
         // The topic remembers the queues of only one accumulator. Ignore the error if another one
         // was first.
@@ -152,8 +163,9 @@ impl RecordAccumulator {
         if size > self.max_record_size || timestamp < 0 {
             return None;
         }
+
         let queues = self.known_queues(topic)?;
-        let (partition, sticky) = self.partition(queues, topic, record)?;
+        let PartitionChoice { partition, is_sticky } = self.partition(queues, topic, record)?;
         let queue = queues.known_queue(topic, partition)?;
 
         let mut state = queue.lock();
@@ -162,9 +174,10 @@ impl RecordAccumulator {
         }
         let appended = queue.append(&mut state, record, timestamp, size - BATCH_HEADER_LEN)?;
         let completion = Arc::clone(state.open.as_ref()?.completer.completion());
-        let switch = sticky && self.count_sticky(&mut state, appended);
+        let must_switch = is_sticky && self.count_sticky(&mut state, appended);
         drop(state);
-        self.appended(queues, topic, partition, switch, appended.became_ready);
+
+        self.finish_append(queues, topic, partition, must_switch, appended.became_ready);
         Some(Delivery::new(completion, appended.index, timestamp))
     }
 
@@ -252,11 +265,14 @@ impl RecordAccumulator {
                 *refusal = Some(why);
             }
         }
+
         self.refusing.store(true, Ordering::Release);
+
         // An append may have passed its check. Wait for it, because otherwise a close would see no
         // batch and end before the record is queued.
         let queues = self.queues.lock().all();
         queues.iter().for_each(|queue| drop(queue.lock()));
+
         self.pool.close();
         self.signal.notify();
     }
@@ -320,7 +336,8 @@ impl RecordAccumulator {
         memory: Option<Reservation>,
     ) -> Result<Append, AppendError> {
         let chosen = self.partition(queues, topic, record);
-        let (partition, sticky) = chosen.ok_or_else(|| unknown_partition(topic, 0))?;
+        let PartitionChoice { partition, is_sticky } =
+            chosen.ok_or_else(|| unknown_partition(topic, 0))?;
         let queue = &self
             .queue(queues, topic, partition)
             .ok_or_else(|| unknown_partition(topic, partition))?;
@@ -329,26 +346,32 @@ impl RecordAccumulator {
         let mut memory = memory.filter(|memory| memory.bytes() >= size);
         // The memory may have been reserved for another partition. Moving it can wake other
         // callers, so it is done before the lock is taken.
-        if let Some(memory) = memory.as_mut().filter(|memory| memory.account() != queue.id) {
+        if let Some(memory) = &mut memory
+            && memory.account() != queue.id
+        {
             memory.move_to(queue.id);
         }
+
         let mut state = queue.lock();
         if self.refusing.load(Ordering::Acquire) {
             drop(state);
             return Err(self.refusal());
         }
         if state.is_freed {
+            // The Sender has freed the topic since the caller found its queues.
             drop(state);
             let queues = self.queues.lock().topic(topic);
             return self.append_to(&queues, topic, record, timestamp, now, size, memory);
         }
+
         let needed = size - BATCH_HEADER_LEN;
-        let mut changed = false;
+        let mut must_wake = false;
         let appended = match queue.append(&mut state, record, timestamp, needed) {
             Some(appended) => appended,
             None => {
-                let open = state.open.is_some();
+                let had_open_batch = state.open.is_some();
                 queue.close_open(&mut state, now);
+
                 let expected = state.last_batch.min(state.max_batch);
                 if let Some(memory) = &mut memory {
                     memory.expect_batch_of(expected);
@@ -356,15 +379,18 @@ impl RecordAccumulator {
                 let least = size.max(self.pool.limit_wanted(state.wanted_buffer(), queue.id));
                 let memory =
                     memory.or_else(|| self.pool.try_reserve_batch(least, expected, queue.id));
+
                 let Some(memory) = memory else {
                     drop(state);
-                    let wait = self.pool.wait(self.pool.charge_for(least), queue.id, sticky);
+                    let wait = self.pool.wait(self.pool.charge_for(least), queue.id, is_sticky);
                     // See `is_urgent`.
                     fence(Ordering::SeqCst);
                     self.signal.notify();
                     return Ok(Append::NeedsMemory(wait));
                 };
-                changed = self.open_batch(queue, &mut state, memory, now) || open;
+
+                // A batch that was just closed is ready to be sent.
+                must_wake = self.open_batch(queue, &mut state, memory, now) || had_open_batch;
                 let Some(appended) = queue.append(&mut state, record, timestamp, needed) else {
                     bug!("a new batch of {queue:?} has refused its first record");
                     return Err(AppendError::Closed);
@@ -372,6 +398,7 @@ impl RecordAccumulator {
                 appended
             }
         };
+
         let Some(batch) = &mut state.open else {
             bug!("{queue:?} has accepted a record without an open batch");
             return Err(AppendError::Closed);
@@ -379,48 +406,56 @@ impl RecordAccumulator {
         batch.note_appends(&queue.clock, now);
         let delivery =
             Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
-        let switch = sticky && self.count_sticky(&mut state, appended);
+        let must_switch = is_sticky && self.count_sticky(&mut state, appended);
         drop(state);
 
-        self.appended(queues, topic, partition, switch, changed || appended.became_ready);
+        self.finish_append(
+            queues,
+            topic,
+            partition,
+            must_switch,
+            must_wake || appended.became_ready,
+        );
         Ok(Append::Appended(delivery))
     }
 
-    /// Returns the record's partition, and whether the sticky partitioner chose it. None when the
-    /// topic has no partitions.
+    /// Chooses the record's partition. None when the topic has no partitions.
     #[inline]
     fn partition(
         &self,
         queues: &TopicQueues,
         topic: &TopicInfo,
         record: &Record<'_>,
-    ) -> Option<(i32, bool)> {
+    ) -> Option<PartitionChoice> {
         if let Some(partition) = record.partition {
-            return Some((partition, false));
+            return Some(PartitionChoice { partition, is_sticky: false });
         }
+
         if !self.ignore_keys
             && let Some(partition) =
                 self.key_partitioner.partition(record.key, topic.partitions.len())
         {
-            return Some((partition, false));
+            return Some(PartitionChoice { partition, is_sticky: false });
         }
-        queues.partitioner.partition(topic).map(|partition| (partition, true))
+
+        let partition = queues.partitioner.partition(topic)?;
+        Some(PartitionChoice { partition, is_sticky: true })
     }
 
     /// Completes an append after the partition's lock is released.
     #[inline]
-    fn appended(
+    fn finish_append(
         &self,
         queues: &TopicQueues,
         topic: &TopicInfo,
         partition: i32,
-        switch: bool,
-        notify: bool,
+        must_switch: bool,
+        must_wake: bool,
     ) {
-        if switch {
+        if must_switch {
             queues.partitioner.switch(partition, topic);
         }
-        if notify {
+        if must_wake {
             self.signal.notify();
         }
     }
@@ -430,11 +465,11 @@ impl RecordAccumulator {
     #[inline]
     fn count_sticky(&self, state: &mut QueueState, appended: Appended) -> bool {
         state.sticky_bytes += appended.bytes;
-        let switch = state.sticky_bytes >= self.sticky_size;
-        if switch {
+        let must_switch = state.sticky_bytes >= self.sticky_size;
+        if must_switch {
             state.sticky_bytes = 0;
         }
-        switch
+        must_switch
     }
 
     /// Opens a batch. Returns whether to wake the Sender at once.
@@ -467,6 +502,7 @@ impl RecordAccumulator {
 
     fn check(&self, size: usize, max_size: usize, timestamp: i64) -> Result<(), AppendError> {
         let too_large = |limit, setting| Err(AppendError::RecordTooLarge { size, limit, setting });
+
         if size > max_size {
             return too_large(max_size, "max.request.size");
         }
@@ -503,6 +539,7 @@ impl RecordAccumulator {
         if let Some(queue) = queues.known_queue(topic, partition) {
             return Some(Arc::clone(queue));
         }
+
         let queue = self.queues.lock().queue(topic, partition)?;
         queues.remember(&queue);
         Some(queue)

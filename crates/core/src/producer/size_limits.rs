@@ -1,4 +1,5 @@
-//! [`SizeLimits`]: what the settings allow for batches and produce requests. The [`SizeController`] of a broker chooses within that.
+//! [`SizeLimits`]: what the settings allow for batches and produce requests. The [`SizeController`]
+//! of a broker chooses within that.
 //!
 //! Kafka's producer sends batches of batch.size. Larger ones are faster, but the link, the broker
 //! or the topic may not take them. So only an idempotent producer lets them grow: without sequence
@@ -60,18 +61,19 @@ impl SizeLimits {
             initial_request: body_of(config.max_request_size),
             max_request: body_of(config.max_grown_request_size()),
         };
+
         // batch.size applies after compression.
         let may_exceed_batch_size = bounds.can_grow || config.compression != Compression::None;
-        let most = if may_exceed_batch_size { usize::MAX } else { config.batch_size };
-        Self { bounds, max_queued_batch: config.batch_max_bytes.min(most) }
+        let size_limit = if may_exceed_batch_size { usize::MAX } else { config.batch_size };
+        Self { bounds, max_queued_batch: config.batch_max_bytes.min(size_limit) }
     }
 
     /// Returns the size up to which a batch accepts records. The Sender cuts it if the limit for
     /// its broker is lower.
     pub(super) fn queued_batch(&self, topic: &str) -> usize {
-        let alone =
-            self.bounds.initial_request.saturating_sub(topic_overhead(topic) + PARTITION_OVERHEAD);
-        alone.min(self.max_queued_batch)
+        // The batch must fit into a request that carries nothing else.
+        let overhead = topic_overhead(topic) + PARTITION_OVERHEAD;
+        self.bounds.initial_request.saturating_sub(overhead).min(self.max_queued_batch)
     }
 
     /// Returns the limit for a batch as it is sent to the broker of this controller.

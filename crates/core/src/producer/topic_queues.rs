@@ -81,6 +81,7 @@ impl AllQueues {
             if !is_unused(name) {
                 return true;
             }
+
             let queues: Vec<_> = topic.partitions.iter().filter_map(OnceLock::get).collect();
             let is_freed = queues.iter().all(|queue| can_forget(queue.id))
                 && PartitionQueue::free_all(&queues);
@@ -89,6 +90,7 @@ impl AllQueues {
             }
             !is_freed
         });
+
         for id in &freed {
             self.queues[id.index()] = None;
         }
@@ -111,9 +113,13 @@ impl AllQueues {
     /// The table of a topic, with an entry for each of its partitions. Creates it if necessary.
     pub(super) fn topic(&mut self, topic: &TopicInfo) -> Arc<TopicQueues> {
         let known = self.topics.get(&topic.name);
-        if let Some(known) = known.filter(|known| known.has_places_for(topic)) {
+        if let Some(known) = known
+            && known.has_places_for(topic)
+        {
             return Arc::clone(known);
         }
+
+        // A topic that has got more partitions keeps its partitioner and its queues.
         let (partitioner, mut partitions) = match known {
             Some(known) => (Arc::clone(&known.partitioner), known.partitions.clone()),
             None => {
@@ -123,6 +129,7 @@ impl AllQueues {
             }
         };
         partitions.resize_with(topic.partitions.len(), OnceLock::new);
+
         let queues = Arc::new(TopicQueues { owner: self.owner, partitioner, partitions });
         self.topics.insert(Arc::clone(&topic.name), Arc::clone(&queues));
         queues
@@ -136,11 +143,13 @@ impl AllQueues {
     ) -> Option<Arc<PartitionQueue>> {
         let queues = self.topic(topic);
         let place = queues.partitions.get(usize::try_from(partition).ok()?)?;
+
         let queue = place.get_or_init(|| {
             let id = self.unused_ids.pop().unwrap_or_else(|| {
                 self.queues.push(None);
                 QueueId(u32::try_from(self.queues.len() - 1).unwrap_or(u32::MAX))
             });
+
             let mut queue = PartitionQueue::new(
                 Arc::clone(&topic.name),
                 partition,
@@ -151,6 +160,7 @@ impl AllQueues {
                 self.max_records,
             );
             queue.clock = self.clock.clone();
+
             let queue = Arc::new(queue);
             self.queues[id.index()] = Some(Arc::clone(&queue));
             queue
@@ -184,9 +194,9 @@ impl TopicQueues {
 
     /// Stores a queue from [`AllQueues::queue`].
     pub(super) fn remember(&self, queue: &Arc<PartitionQueue>) {
-        let place =
-            usize::try_from(queue.partition).ok().and_then(|place| self.partitions.get(place));
-        if let Some(place) = place {
+        if let Ok(index) = usize::try_from(queue.partition)
+            && let Some(place) = self.partitions.get(index)
+        {
             place.get_or_init(|| Arc::clone(queue));
         }
     }

@@ -104,6 +104,7 @@ impl UnseenFailures {
             topics.insert(Arc::clone(topic), failures);
         }
         drop(topics);
+
         self.has_new_failures.store(true, Ordering::Release);
     }
 
@@ -113,11 +114,13 @@ impl UnseenFailures {
         if !self.has_new_failures.load(Ordering::Acquire) {
             return Instant::FAR_FUTURE;
         }
+
         let mut topics = self.topics.lock();
         topics.retain(|topic, failures| {
             if now < failures.next_warning_at {
                 return true;
             }
+
             let is_new = failures.records > 0;
             if is_new {
                 failures.warn(topic);
@@ -125,6 +128,7 @@ impl UnseenFailures {
             }
             is_new
         });
+
         self.has_new_failures.store(!topics.is_empty(), Ordering::Release);
         topics
             .values()
@@ -138,7 +142,12 @@ impl TopicFailures {
     fn warn(&mut self, topic: &str) {
         let records = std::mem::take(&mut self.records);
         let error = &self.last_error;
-        tracing::warn!(topic, records, %error, "records were not delivered, and no caller awaited their delivery");
+        tracing::warn!(
+            topic,
+            records,
+            %error,
+            "records were not delivered, and no caller awaited their delivery"
+        );
     }
 }
 
@@ -157,10 +166,10 @@ impl<S> RequestManager<S> for UnseenFailuresLog {
 impl Drop for UnseenFailuresLog {
     /// Logs the failures since the last warning, including those from closing the producer.
     fn drop(&mut self) {
-        for (topic, failures) in
-            self.0.topics.lock().iter_mut().filter(|(_, failures)| failures.records > 0)
-        {
-            failures.warn(topic);
+        for (topic, failures) in self.0.topics.lock().iter_mut() {
+            if failures.records > 0 {
+                failures.warn(topic);
+            }
         }
     }
 }

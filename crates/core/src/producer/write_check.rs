@@ -1,4 +1,5 @@
-//! [`WriteCheckManager`]: asks the brokers whether a topic exists and may be written, without sending a record.
+//! [`WriteCheckManager`]: asks the brokers whether a topic exists and may be written, without
+//! sending a record.
 //!
 //! A processor checks its dead-letter topic with this before it joins its group. Kafka's producer
 //! has no counterpart.
@@ -68,6 +69,7 @@ impl WriteCheck {
         // that the broker does not tell.
         let operations = topic.topic_authorized_operations;
         let lacks_permission = operations > 0 && operations & WRITE_PERMISSION == 0;
+
         match topic.error_code {
             code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED => refusal(
                 code,
@@ -82,9 +84,11 @@ impl WriteCheck {
                 "its name is invalid: use 1 to 249 of the characters a-z A-Z 0-9 . _ -",
             ),
             code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
-                if now < *self.missing_since.get_or_insert(now) + CREATION_TIMEOUT {
+                let missing_since = *self.missing_since.get_or_insert(now);
+                if now < missing_since + CREATION_TIMEOUT {
                     return None;
                 }
+
                 refusal(
                     code,
                     "it does not exist, and the brokers have not created it on demand: create \
@@ -126,6 +130,7 @@ impl<S> RequestManager<S> for WriteCheckManager {
                 include_topic_authorized_operations: check.asks_for_permissions,
                 ..Default::default()
             };
+
             let oldest_version =
                 if check.asks_for_permissions { VERSION_WITH_PERMISSIONS } else { 0 };
             let request = Versioned::new(request).at_least(oldest_version);
@@ -135,6 +140,7 @@ impl<S> RequestManager<S> for WriteCheckManager {
             };
             self.in_flight.insert(turn.client.submit(Target::Any, request, turn.now), check);
         }
+
         self.unsent.iter().map(|check| check.send_at).fold(Instant::FAR_FUTURE, Instant::min)
     }
 

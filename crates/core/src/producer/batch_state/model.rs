@@ -147,6 +147,7 @@ impl Broker {
         if self.invalid_record.is_some() && records & INVALID_RECORD != 0 {
             return Err(ErrorCode::INVALID_RECORD);
         }
+
         if let Some((epoch, base)) = sequence {
             let range = 1 << (2 * base + count);
             match self.expected {
@@ -157,9 +158,11 @@ impl Broker {
                 Some(expected) if expected == (epoch, base) => {}
                 Some(_) => return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
             }
+
             self.expected = Some((epoch, base + count));
             self.ranges |= range;
         }
+
         self.log |= records;
         Ok(true)
     }
@@ -213,11 +216,13 @@ impl Setup {
     fn new(config: ProducerConfig) -> Self {
         let pool = Arc::new(BufferPool::new(1 << 30, 1 << 30));
         let incomplete = Arc::new(IncompleteBatches::default());
+
         let build = |records: Records| {
             let mut builder = BatchBuilder::new(Vec::new());
             for _ in numbers(records) {
                 builder.append(0, None, Some(b"value"), &[]);
             }
+
             let completer = incomplete.open("t".into(), 0);
             let memory = pool.force(builder.len(), QueueId(0));
             let order = records.trailing_zeros().into();
@@ -231,6 +236,7 @@ impl Setup {
             batch.seal(&pool, false).expect("a valid batch");
             batch
         };
+
         let batches = BATCHES.map(build).into();
         let backoff = RetryBackoff::new(Duration::ZERO, Duration::ZERO, 0);
         Self { policy: Policy::new(&config), config, pool, backoff, batches }
@@ -296,6 +302,7 @@ impl Producer {
         if input == Input::Send {
             return self.after_send(setup);
         }
+
         let mut next = self.copy();
         let mut deliveries = Vec::new();
         for batch in next.batches().filter(|batch| !batch.is_complete()) {
@@ -304,6 +311,7 @@ impl Producer {
                     .push((1 << number, Delivery::new(Arc::clone(batch.completion()), index, 0)));
             }
         }
+
         let mut state = ProducerState::new(&setup.config);
         state.set_identity(self.identity);
         let mut context = AttemptContext {
@@ -316,6 +324,7 @@ impl Producer {
             state: &mut state,
             now: NOW,
         };
+
         match input {
             Input::Response { code, names_record, is_leader_confirmed } => {
                 next.end_oldest_attempt(
@@ -336,6 +345,7 @@ impl Producer {
                 }
             }
         }
+
         next.identity = state.identity().expect("the epochs are not used up");
         for (record, mut delivery) in deliveries {
             match delivery.result() {
@@ -348,6 +358,7 @@ impl Producer {
                 }
             }
         }
+
         Some(next)
     }
 
@@ -358,6 +369,7 @@ impl Producer {
         if is_blocked || (place.is_none() && self.next_batch == BATCHES.len()) {
             return None;
         }
+
         let mut next = self.copy();
         let mut batch = match place {
             Some(place) => next.partition.waiting.remove(place)?,
@@ -366,9 +378,11 @@ impl Producer {
                 setup.batches[self.next_batch].copy()
             }
         };
+
         if setup.policy.is_idempotent() {
             next.partition.sequence.assign(&mut batch, self.identity);
         }
+
         let sequence = batch.sequence.map(|sequence| (sequence.identity.epoch, sequence.base));
         next.requests.push_back(Request { records: self.records_of(&batch), sequence });
         let token = RequestToken { owner: RequestOwner::Manager(0), number: 0 };
@@ -395,6 +409,7 @@ impl Producer {
         let batches = in_flight.iter().map(|sent| &sent.batch).chain(&*waiting);
         let oldest =
             batches.filter(|batch| !batch.is_complete()).min_by_key(|batch| batch.order)?;
+
         sequence.fail(oldest, Outcome::Failed(ProduceError::Closed));
         waiting.retain(|batch| !batch.is_complete());
         self.partition.resolve(context.policy, context.state);
@@ -406,6 +421,7 @@ fn response(code: ErrorCode, names_record: bool, is_leader_confirmed: bool) -> A
     if code.is_ok() {
         return AttemptResult::Acknowledged { base_offset: None, log_append_time: None };
     }
+
     let record_errors = Vec::from_iter(names_record.then(BatchIndexAndErrorMessage::default));
     let response =
         PartitionProduceResponse { error_code: code, record_errors, ..Default::default() };
@@ -474,6 +490,7 @@ fn check_all_histories(config: ProducerConfig, is_warm: bool) {
         visit_indexes: HashMap::default(),
         current: None,
     };
+
     let mut start = World::default();
     if is_warm {
         for step in [Step::Send, Step::Respond] {
@@ -481,6 +498,7 @@ fn check_all_histories(config: ProducerConfig, is_warm: bool) {
         }
     }
     search.visit(start, 0);
+
     // Each round adds one fault to the worlds that the round before has found, so each world is
     // first reached with the fewest faults.
     let mut done = 0;
@@ -502,10 +520,12 @@ impl Search {
             return self.check(!self.visits[*known].is_open, "the producer goes round in circles");
         }
         self.check(depth < STEPS_MAX, "the producer never finishes");
+
         let Results { succeeded, failed, certainly_unwritten } =
             self.producers[world.producer].results;
         let may_fail =
             world.may_fail | if world.may_have_false_denial() { world.unanswered } else { 0 };
+
         self.check(
             succeeded & !world.broker.log == 0,
             "a record has succeeded, but is not in the log",
@@ -520,12 +540,14 @@ impl Search {
         let late = world.late.clone();
         self.visit_indexes.insert(world.clone(), index);
         self.visits.push(Visit { world, previous: self.current, is_open: true });
+
         let can_send = self.follow(index, Step::Send, depth + 1);
         let can_respond = self.follow(index, Step::Respond, depth + 1);
         if !can_send && !can_respond && !self.is_aborted(failed) {
             let all: Records = BATCHES[1..].iter().sum();
             self.check((succeeded | failed) & all == all, "a record never gets a result");
         }
+
         for request in late {
             self.follow(index, Step::HandleLate(request), depth + 1);
         }
@@ -554,12 +576,14 @@ impl Search {
         let oldest = producer.requests.front().copied();
         let failed = producer.results.failed;
         let policy = self.setup.policy;
+
         // A transaction cannot start a new epoch, so it may fail after any sequence error that a
         // retry does not solve.
         let transaction =
             if policy.guarantee == Guarantee::Transactional { Records::MAX } else { 0 };
         let from_leader =
             |code| Input::Response { code, names_record: false, is_leader_confirmed: true };
+
         let input = match step {
             Step::HandleLate(request) => {
                 world.has_written_expired_batch |= request.records & world.expired != 0;
@@ -573,6 +597,7 @@ impl Search {
                 let code = self.append(&mut world, oldest?).err().unwrap_or(ErrorCode::NONE);
                 let records = oldest?.records;
                 let is_invalid = code == ErrorCode::INVALID_RECORD;
+
                 if (is_invalid || code == ErrorCode::MESSAGE_TOO_LARGE)
                     && records & world.unanswered != 0
                 {
@@ -580,6 +605,7 @@ impl Search {
                 } else if is_invalid {
                     world.may_fail |= INVALID_RECORD;
                 }
+
                 let names_record = is_invalid && world.broker.invalid_record == Some(true);
                 Input::Response { code, names_record, is_leader_confirmed: true }
             }
@@ -589,6 +615,7 @@ impl Search {
                 world.late.dedup();
                 world.unanswered |=
                     producer.requests.iter().fold(0, |all, request| all | request.records);
+
                 match fault {
                     Fault::Disconnect => Input::Disconnect,
                     _ if policy.resends_to_new_leader() => Input::NewLeader,
@@ -631,11 +658,13 @@ impl Search {
             }
             Step::Fault(Fault::Expire) => Input::Expire,
         };
+
         world.producer = self.producer_after(world.producer, input)?;
         if input == Input::Expire {
             world.expired |= self.producers[world.producer].results.failed & !failed;
             world.may_fail |= world.expired;
         }
+
         Some(world)
     }
 
@@ -673,6 +702,7 @@ impl Search {
         if is_kept {
             return;
         }
+
         let mut history = Vec::new();
         for (index, step) in
             std::iter::successors(self.current, |(index, _)| self.visits[*index].previous)
@@ -684,6 +714,7 @@ impl Search {
                 world.broker.log
             ));
         }
+
         history.reverse();
         panic!("{violation}, after these steps:\n{}", history.join("\n"));
     }

@@ -165,6 +165,7 @@ fn retries_limit_errors_that_are_about_the_batch_itself() {
         event(Code::OUT_OF_ORDER_SEQUENCE_NUMBER, NO_RETRY_LEFT),
         DENIED,
     );
+
     let concurrent =
         |attempts| event(Code::CONCURRENT_TRANSACTIONS, BatchContext { attempts, ..USUAL });
     check(&[Guarantee::Transactional], concurrent(CONCURRENT_RETRIES), unchanged(Retry));
@@ -189,6 +190,7 @@ fn idempotence_62_sequence_error_is_a_denial_only_for_the_oldest_batch_at_the_re
         check(&[Guarantee::Idempotent], unconfirmed, by_doubt(StartNewEpoch, ConfirmLeader));
         check(&[Guarantee::Transactional], unconfirmed, unchanged(Fail));
     }
+
     let without_log_start =
         |code| refused(BrokerError { has_log_start_offset: false, ..error(code) }, USUAL);
     check(&[Guarantee::Idempotent], without_log_start(Code::UNKNOWN_PRODUCER_ID), unchanged(Retry));

@@ -76,6 +76,7 @@ impl ActivePartitions {
             else {
                 continue;
             };
+
             assert!(
                 waiting.iter().is_sorted_by(|a, b| a.order < b.order),
                 "{queue:?}: batches out of order"
@@ -83,6 +84,7 @@ impl ActivePartitions {
             for sent in in_flight {
                 assert_eq!(sent.batch.sequence.is_some(), is_idempotent, "{queue:?}: a sequence");
             }
+
             if is_idempotent {
                 assert!(
                     in_flight.len() <= IDEMPOTENT_IN_FLIGHT_MAX,
@@ -108,14 +110,17 @@ fn try_retire(partition: &mut PartitionState, linger: Duration, now: Instant) ->
         partition.idle_since = None;
         return false;
     }
+
     let idle_since = *partition.idle_since.get_or_insert(now);
     if partition.leader.is_some() && now < idle_since + linger {
         return false;
     }
+
     if !partition.queue.unlist_if_empty() {
         // A caller has appended a record since the check above.
         return false;
     }
+
     // Both are empty. Replacing them frees their capacity, which adds up with many idle partitions.
     partition.waiting = VecDeque::new();
     partition.in_flight = VecDeque::new();

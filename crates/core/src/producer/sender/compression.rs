@@ -13,7 +13,7 @@ use super::turn::{SenderSettings, SenderTurn};
 use crate::network::NodeId;
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::completion::Outcome;
-use crate::producer::compression_job::{BatchCompression, CompressionJob};
+use crate::producer::compression_job::{BatchCompression, CompressionJob, FinishedCompression};
 use crate::producer::error::{ProduceError, encoding_error_kind};
 use crate::producer::open_batch::OpenBatch;
 use crate::producer::partition_queue::PartitionQueue;
@@ -59,6 +59,7 @@ impl NodeCompression {
     ) {
         let settings = turn.settings;
         let limit = settings.limits.sent_batch(turn.client.network.sizes(node));
+
         let mut job = CompressionJob::new(node);
         for _ in 0..ids.len() {
             // The number changes only when a job starts, so `job` is empty here and no batch is
@@ -66,11 +67,13 @@ impl NodeCompression {
             if self.running_jobs == JOBS_MAX {
                 return;
             }
+
             work::count(1);
             let place = self.next_place % ids.len();
             self.next_place = place + 1;
             let Some(partition) = partitions.expected_mut(ids[place]) else { continue };
             let Some(batch) = take_batch_to_compress(partition, limit, turn) else { continue };
+
             partition.compressing = true;
             job.push(BatchCompression::new(
                 ids[place],
@@ -78,11 +81,13 @@ impl NodeCompression {
                 settings.compression,
                 settings.compression_level,
             ));
+
             if job.bytes >= JOB_BYTES {
                 self.start_job(job, turn);
                 job = CompressionJob::new(node);
             }
         }
+
         if !job.batches.is_empty() {
             self.start_job(job, turn);
         }
@@ -112,6 +117,7 @@ fn take_batch_to_compress(
     if has_earlier_batch || is_blocked || partition.queue.oldest().is_none() {
         return None;
     }
+
     let limit = limit.before_compression(partition.compression_ratio);
     partition.queue.take_within(Room::UNLIMITED, limit, partition.is_failing, turn.pool(), turn.now)
 }
@@ -125,13 +131,15 @@ pub(super) fn finish_batch(
     settings: &SenderSettings,
 ) {
     let id = compression.queue;
-    let (completer, appended_at, result) = compression.finish();
+    let FinishedCompression { completer, appended_at, result } = compression.finish();
     let Some(partition) = partitions.expected_mut(id) else { return };
     partition.compressing = false;
+
     match result {
         Ok((compressed, memory)) => {
             let ratio = completer.sizes.batch as f64 / compressed.len() as f64;
             partition.compression_ratio = (ratio * RATIO_MARGIN).max(1.0);
+
             let order = partition.next_order(compressed.record_count());
             let batch = ProducerBatch::unsealed(completer, compressed, memory, appended_at, order);
             // Expiry skips a batch that is being compressed, so its deadline is checked again here.

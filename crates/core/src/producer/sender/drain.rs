@@ -39,6 +39,7 @@ impl Drain<'_> {
             self.connect_to_ready_nodes(routes);
             return;
         }
+
         for (node, queue) in routes.nodes_mut() {
             self.send_to(node, queue);
         }
@@ -52,6 +53,7 @@ impl Drain<'_> {
             {
                 continue;
             }
+
             let network = &mut self.turn.client.network;
             let now = self.turn.now;
             if !network.ready(node, now) {
@@ -92,6 +94,7 @@ impl Drain<'_> {
             if batches.is_empty() {
                 return;
             }
+
             queue.sent_at = self.turn.now;
             let was_sent =
                 send_produce_request(node, batches, self.partitions, self.requests, &mut self.turn);
@@ -117,6 +120,7 @@ impl Drain<'_> {
         if self.turn.settings.availability_timeout.is_zero() {
             return;
         }
+
         let accepts_requests = self.turn.client.network.can_send(node, self.turn.now);
         let mut partitions = queue.partitions.iter().filter_map(|id| self.partitions.expected(*id));
         let has_batches = partitions
@@ -162,12 +166,14 @@ impl Drain<'_> {
         let mut drained = Vec::with_capacity(count);
         let mut space = RequestSpace::new(node, &queue.partitions, self.partitions, &self.turn);
         let mut next_start = queue.drain_start + 1;
+
         work::count(count);
         for step in 0..count {
             let place = (queue.drain_start + step) % count;
             let Some(partition) = self.partitions.expected_mut(queue.partitions[place]) else {
                 continue;
             };
+
             let room = space.room_for(&partition.queue.topic);
             let batch = match take_next_batch(partition, room, space.batch_limit, &mut self.turn) {
                 Ok(batch) => batch,
@@ -177,11 +183,13 @@ impl Drain<'_> {
                     break;
                 }
             };
+
             if let Some(sealed) = seal(partition, batch, &self.turn) {
                 space.add(&partition.queue.topic, sealed.bytes.len());
                 drained.push(sealed);
             }
         }
+
         queue.drain_start = next_start % count.max(1);
         drained
     }
@@ -212,12 +220,14 @@ fn take_next_batch(
         let Some((place, next)) = partition.next_waiting() else {
             return take_queued_batch(partition, room, limit, turn);
         };
+
         // A batch can exceed the limit of its link if it has compressed less than expected, or if
         // its partition has moved to another broker.
         let must_split = next.size() > limit.bytes && is_safe_to_split(next);
         if !must_split && !room.fits(next.size(), next.records) {
             return Err(NoBatch::NoRoom);
         }
+
         let Some(batch) = partition.waiting.remove(place) else {
             bug!("{:?} has lost its next batch", partition.queue);
             return Err(NoBatch::NothingToSend);
@@ -225,6 +235,7 @@ fn take_next_batch(
         if !must_split {
             return Ok(batch);
         }
+
         let target = limit.before_compression(partition.compression_ratio).bytes;
         turn.count_split();
         partition.split(batch, target, &turn.attempt_context());
@@ -254,6 +265,7 @@ fn take_queued_batch(
     if turn.settings.compression != Compression::None {
         return Err(NoBatch::NothingToSend);
     }
+
     match partition.queue.take_within(room, limit, partition.is_failing, turn.pool(), turn.now) {
         Some(open) => {
             let order = partition.next_order(open.builder.record_count());
@@ -274,6 +286,7 @@ fn seal(
     if let Some(identity) = turn.state.identity() {
         partition.sequence.assign(&mut batch, identity);
     }
+
     match batch.seal(turn.pool(), turn.state.is_transactional()) {
         Ok(bytes) => Some(DrainedBatch { queue: partition.queue.id, batch, bytes }),
         Err(error) => {
@@ -311,6 +324,7 @@ impl RequestSpace {
         let controller = turn.client.network.sizes(node);
         let batch_limit = limits.sent_batch(controller);
         let body_limit = controller.produce_sizes(limits.bounds).request;
+
         // Limit the request if it contains batches that have grown beyond batch.size. It may be as
         // large as the `SizeController` allows for one batch, or as large as the request that
         // Java's producer would send, whichever is more.
@@ -320,6 +334,7 @@ impl RequestSpace {
         } else {
             usize::MAX
         };
+
         Self {
             batch_limit,
             body_limit,
@@ -337,6 +352,7 @@ impl RequestSpace {
         if self.last_topic.is_none() {
             return Room::UNLIMITED;
         }
+
         let used = self.batch_bytes + self.overhead_bytes + self.overhead_for(topic);
         Room {
             bytes: self.body_limit.saturating_sub(used),

@@ -127,6 +127,7 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
     let now = turn.now;
     let timeout = settings.delivery_timeout;
     let wait_reason = wait_reason_of(partition.leader, turn.client, now);
+
     // Records that have waited for their leader have very different ages. If they left as one batch
     // and the leader refused it, the oldest would fail only at the timeout of the youngest. A
     // failing partition cuts its batches by age instead (behaviour accumulator_65).
@@ -135,19 +136,23 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
     if has_old_records && wait_reason.is_some() {
         partition.is_failing = true;
     }
+
     if let Some(reason) = &wait_reason
         && partition.has_pending_records()
     {
         partition.report_failure(reason, turn.client.warnings(), now);
     }
+
     let error = |queue: &PartitionQueue, last_error: Option<Arc<str>>| {
         let cause = turn.client.metadata.lockout_reason().or(last_error).or(wait_reason.clone());
         timed_out(queue, timeout, cause)
     };
     let next_unsent_expiry = expire_unsent(partition, timeout, error, turn);
     let next_in_flight_expiry = expire_in_flight(partition, timeout, turn);
+
     partition.resolve(settings.policy, turn.state);
     partition.queue.mark_age(age_precision(settings), now);
+
     // Keep the topic from expiring. Appending to an open batch does not read the clock, so the
     // caller cannot mark the topic as used (behaviour metadata_10).
     if partition.has_pending_records()
@@ -155,6 +160,7 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
     {
         topic.touch(now);
     }
+
     next_unsent_expiry.min(next_in_flight_expiry).min(now + check_interval(settings))
 }
 
@@ -187,10 +193,12 @@ fn expire_unsent(
             place += 1;
             continue;
         }
+
         let last_error = partition.last_error.since(batch.appended_at.first);
         partition.sequence.fail(batch, Outcome::Failed(error(&partition.queue, last_error)));
         partition.waiting.remove(place);
     }
+
     // A queued batch has no sequence numbers yet, so its failure leaves no gap.
     loop {
         match partition.queue.take_expired(timeout, turn.pool(), turn.now) {
@@ -226,6 +234,7 @@ fn expire_in_flight(
             next_expiry = next_expiry.min(expires_at(batch, timeout));
             continue;
         }
+
         let last_error = partition.last_error.since(batch.appended_at.first);
         let known_cause =
             last_error.or_else(|| turn.client.network.unavailability(*node, turn.now));
@@ -234,6 +243,7 @@ fn expire_in_flight(
             .sequence
             .fail(batch, Outcome::Failed(timed_out(&partition.queue, timeout, Some(cause))));
     }
+
     next_expiry
 }
 
@@ -300,6 +310,7 @@ pub(super) fn fail_deleted_partitions(
         let Some(partition) = partitions.expected_mut(*id) else { continue };
         let metadata = &turn.client.metadata;
         let Some(topic) = metadata.cluster().topic(&partition.queue.topic) else { continue };
+
         let is_missing = topic.partition(partition.queue.partition).is_none();
         let is_topic_recreated = topic.id != partition.topic_id;
         if is_missing && is_topic_recreated && metadata.is_topic_id_confirmed(&topic.name) {

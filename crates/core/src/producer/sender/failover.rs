@@ -51,6 +51,7 @@ pub(super) fn take_back_from_former_leaders(
     if !policy.resends_to_new_leader() || turn.state.settings.accepts_late_batches {
         return;
     }
+
     let mut moved_partitions = 0;
     let mut moved_batches = 0;
     work::count(active.len());
@@ -62,6 +63,7 @@ pub(super) fn take_back_from_former_leaders(
             take_back(partition, requests, "the partition has a new leader", turn);
         }
     }
+
     if moved_batches > 0 {
         tracing::debug!(
             partitions = moved_partitions,
@@ -101,6 +103,7 @@ pub(super) fn end_sequences_of_former_cluster(
     if policy.guarantee != Guarantee::Idempotent {
         return;
     }
+
     for partition in partitions.iter_mut() {
         take_back(partition, requests, "the cluster was replaced", turn);
         partition.sequence.change_cluster(&mut partition.waiting, policy);
@@ -151,6 +154,7 @@ pub(super) fn probe_unresponsive_node(
 ) {
     let network = &mut turn.client.network;
     let now = turn.now;
+
     // With acks=0, a batch counts as delivered while it may still be in the socket. Batches on a
     // new connection would overtake it, so the old connection stays (behaviour unhealthy_62).
     let is_connection_needed =
@@ -158,6 +162,7 @@ pub(super) fn probe_unresponsive_node(
     if !is_connection_needed && network.state(node) == ConnectionState::Ready {
         wake.no_later_than(network.abandon(node, now));
     }
+
     // `ready` starts to connect if there is no connection.
     if !network.ready(node, now) {
         wake.no_later_than(network.poll_delay(node, now));

@@ -54,6 +54,7 @@ impl IdleCleanup {
             self.age_buffers_at = turn.now + SPARE_BUFFERS_IDLE;
             turn.pool().age_spare_buffers();
         }
+
         if is_active {
             self.free_buffers_at = Instant::FAR_FUTURE;
         } else if was_active {
@@ -75,11 +76,13 @@ impl IdleCleanup {
             return;
         }
         self.free_topics_at = turn.now + SEARCH_INTERVAL;
+
         let cluster = turn.client.metadata.cluster();
         let freed = turn.accumulator.free_topics(
             |topic| cluster.topic(topic).is_none(),
             |id| can_forget(id, partitions, turn.state),
         );
+
         for id in freed {
             // If the topic is used again, the partition's sequence starts at 0, but its leader may
             // still remember the old one. Suppose that the only batch so far was 0..=9, and that
@@ -100,6 +103,7 @@ fn can_forget(id: QueueId, partitions: &Partitions, state: &ProducerState) -> bo
     if !state.is_transactional() {
         return true;
     }
+
     // The transaction knows its partitions by their queue ids, and the id of a freed queue is given
     // to another partition. That partition would then count as added, although the coordinator has
     // never heard of it.
@@ -108,6 +112,7 @@ fn can_forget(id: QueueId, partitions: &Partitions, state: &ProducerState) -> bo
     if may_be_in_transaction {
         return false;
     }
+
     // A transactional producer cannot raise its own epoch. So it keeps a sequence until the
     // coordinator has started a newer epoch.
     let Some(current) = state.identity() else { return false };

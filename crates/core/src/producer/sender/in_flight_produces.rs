@@ -85,6 +85,7 @@ impl InFlightProduces {
                 *batches.entry(sent.token).or_default() += 1;
             }
         }
+
         for (token, request) in &self.0 {
             let in_partitions = batches.get(token).copied().unwrap_or(0);
             assert_eq!(request.awaited_batches, in_partitions, "the batches of {token:?}");

@@ -9,8 +9,8 @@
 //! ```text
 //!  queued ───────────────────────────────────► in flight ──► acknowledged or failed
 //!     │                                         ▲     │
-//!     └──► being compressed ──► waiting ────────┘     │ retried, split, or taken back from a former leader
-//!                                  ▲                  │
+//!     └──► being compressed ──► waiting ────────┘     │ retried, split, or taken back
+//!                                  ▲                  │ from a former leader
 //!                                  └──────────────────┘
 //! ```
 //!
@@ -132,6 +132,7 @@ impl RequestManager<ProducerState> for Sender {
         let Some(request) = self.requests.remove(token) else {
             return bug!("the Sender has not sent {token:?}");
         };
+
         let handler = ProduceResponseHandler {
             token,
             request: &request,
@@ -147,6 +148,7 @@ impl RequestManager<ProducerState> for Sender {
         if let Some(failure) = turn.client.network.authentication_failure_of_all_nodes(change) {
             expiry::fail_unauthenticated(self.active.ids(), &mut self.partitions, &failure, turn);
         }
+
         if let StateChange::Disconnected { cause: DisconnectCause::Abandoned, .. } = change.change
             && change.node.lane == Lane::Main
         {
@@ -159,9 +161,11 @@ impl RequestManager<ProducerState> for Sender {
         let Ok(job) = (job as Box<dyn Any>).downcast::<CompressionJob>() else {
             return bug!("the Sender's job is no compression");
         };
+
         if let Some(queue) = self.routes.node_mut(job.node) {
             queue.compression.note_job_ended();
         }
+
         for batch in job.batches {
             compression::finish_batch(
                 batch,
@@ -183,6 +187,7 @@ impl RequestManager<ProducerState> for Sender {
         if active.len() > CHECKED_PARTITIONS_MAX {
             return;
         }
+
         self.routes.check_invariants(active, &self.partitions);
         self.active.check_invariants(&self.partitions, self.settings.policy);
         self.expiry.check_invariants(active, &self.partitions, &self.settings);
@@ -223,6 +228,7 @@ impl Sender {
             self.accumulator.refuse(AppendError::Fatal(error.clone()));
             self.accumulator.abort(error);
         }
+
         // This is repeated in each turn, because a response or a compression job may have added a
         // waiting batch since the last one.
         self.fail_waiting_batches(error);
@@ -253,14 +259,17 @@ impl Sender {
     fn follow_metadata(&mut self, turn: &mut ProducerTurn<'_>) {
         let Self { settings, accumulator, partitions, active, routes, requests, .. } = self;
         let turn = &mut SenderTurn::new(settings, accumulator, turn);
+
         // This comes first, because the update forgets which cluster the routes belonged to.
         if routes.belong_to_former_cluster(turn.client.metadata.cluster()) {
             failover::end_sequences_of_former_cluster(partitions, requests, turn);
         }
+
         let has_new_metadata = routes.update(active.ids(), partitions, turn);
         if has_new_metadata {
             failover::take_back_from_former_leaders(active.ids(), partitions, requests, turn);
         }
+
         if !routes.leaderless().is_empty() {
             expiry::fail_deleted_partitions(routes.leaderless(), partitions, turn);
             routes.request_missing_leaders(partitions, has_new_metadata, turn);
@@ -281,6 +290,7 @@ impl Sender {
         let Self { settings, accumulator, partitions, active, routes, requests, .. } = self;
         let mut turn = SenderTurn::new(settings, accumulator, turn);
         let mut wake = WakeTime::NEVER;
+
         if turn.state.is_transactional() {
             transactional::apply_to_partitions(
                 active.ids(),
@@ -294,6 +304,7 @@ impl Sender {
                 return wake.at();
             }
         }
+
         let must_flush = self.is_closing || transactional::is_committing(turn.state);
         Drain { partitions, requests, must_flush, wake: &mut wake, turn }.send_to_all(routes);
         wake.at()
@@ -303,10 +314,12 @@ impl Sender {
     /// for a while.
     fn release_idle_partitions(&mut self, turn: &mut ProducerTurn<'_>) {
         let turn = &mut SenderTurn::new(&self.settings, &self.accumulator, turn);
+
         let was_active = !self.active.ids().is_empty();
         let retired = self.active.retire_idle(&mut self.partitions, turn);
         self.routes.remove(retired);
         let is_active = !self.active.ids().is_empty();
+
         self.cleanup.free_spare_buffers(was_active, is_active, turn);
         self.cleanup.free_unused_topics(&mut self.partitions, turn);
     }
@@ -338,6 +351,7 @@ impl Drop for Sender {
         } else {
             (AppendError::Fatal(ProduceError::DriverLost), ProduceError::DriverLost)
         };
+
         self.accumulator.refuse(refusal);
         self.accumulator.abort(&error);
         self.fail_waiting_batches(&error);

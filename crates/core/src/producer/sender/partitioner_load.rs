@@ -1,4 +1,5 @@
-//! [`PartitionerLoad`]: tells the partitioners which partitions are slow, so that records without a key prefer the others (KIP-794).
+//! [`PartitionerLoad`]: tells the partitioners which partitions are slow, so that records without a
+//! key prefer the others (KIP-794).
 //!
 //! Kafka: `RecordAccumulator.updatePartitionLoadStats`.
 
@@ -65,6 +66,7 @@ impl PartitionerLoad {
         if !is_due || !has_work {
             return;
         }
+
         let active_count = u32::try_from(active.len()).unwrap_or(u32::MAX);
         self.next_update_at = turn.now + INTERVAL.max(INTERVAL_PER_PARTITION * active_count);
         self.responsiveness_changes = responsiveness_changes;
@@ -72,6 +74,7 @@ impl PartitionerLoad {
         let Some(cluster) = routes.cluster() else { return };
         let measured =
             measure_queues(active, partitions, has_unresponsive_node, turn.settings.batch_size);
+
         let mut weighted_topics = BTreeSet::new();
         for (name, lengths) in &measured {
             let Some(topic) = cluster.topic(name) else { continue };
@@ -81,6 +84,7 @@ impl PartitionerLoad {
             } else {
                 PartitionLoad::for_subset(&usable)
             };
+
             let Some(partitioner) = turn.accumulator.partitioner(name) else { continue };
             if load.is_some() {
                 weighted_topics.insert(Arc::clone(name));
@@ -91,6 +95,7 @@ impl PartitionerLoad {
             partitioner
                 .leave_unusable(topic, |partition| usable.iter().any(|(id, _)| *id == partition));
         }
+
         // A topic that is no longer measured must not keep its old weights, or it would go on
         // avoiding a broker that has recovered.
         for name in &self.weighted_topics {
@@ -120,6 +125,7 @@ impl PartitionerLoad {
             {
                 continue;
             }
+
             // Without partitioner.adaptive.partitioning.enable all usable partitions are equal.
             let length = if self.is_adaptive { lengths.get(&id).copied().unwrap_or(0) } else { 0 };
             usable.push((id, length));
@@ -155,6 +161,7 @@ fn measure_queues(
         if !has_unresponsive_node && !partition.queue.partitioner.is_in_use() {
             continue;
         }
+
         work::count(1);
         // Batches grow, so their number says little. The length is the number of batches of
         // batch.size that the bytes would fill.

@@ -42,12 +42,14 @@ pub(super) fn send_produce_request(
     let (topic_data, sent_topics) = group_by_topic(&drained, partitions);
     let versions = allowed_versions(&drained, partitions, turn);
     let request = build_request(topic_data, versions, turn);
+
     if turn.state.is_transactional() {
         // From now on a broker may know the transaction, so it can no longer end without EndTxn,
         // and its timeout runs.
         turn.state.transaction.started_at.get_or_insert(turn.now);
         turn.state.transaction.leaders.insert(node);
     }
+
     let is_sent_by_name = will_use_topic_names(node, versions, turn);
     let Ok(token) = turn.client.send(node, request, turn.now) else {
         for DrainedBatch { queue, batch, .. } in drained {
@@ -56,8 +58,10 @@ pub(super) fn send_produce_request(
         }
         return false;
     };
+
     record_metrics(node, &drained, turn);
     requests.insert(token, node, sent_topics, drained.len());
+
     for DrainedBatch { queue, batch, .. } in drained {
         let Some(partition) = partitions.expected_mut(queue) else { continue };
         // A request with names reaches whichever topic has the name. If the topic is recreated, the
@@ -82,6 +86,7 @@ fn group_by_topic(
         let Some(PartitionState { queue, topic_id, .. }) = partitions.expected(*id) else {
             continue;
         };
+
         let place = *places.entry(&queue.topic).or_insert(topics.len());
         let is_new_topic = place == topics.len();
         if is_new_topic {
@@ -93,10 +98,12 @@ fn group_by_topic(
                 partitions: Vec::new(),
             });
         }
+
         let data = PartitionProduceData { index: queue.partition, records: Some(bytes.clone()) };
         topics[place].partition_data.push(data);
         sent[place].partitions.push((queue.partition, *id));
     }
+
     for topic in &mut sent {
         // The partitions are mostly sorted already, which a stable sort can use.
         topic.partitions.sort();
@@ -115,6 +122,7 @@ fn allowed_versions(
     if sent_partitions.any(|partition| partition.topic_id.is_zero()) {
         versions.max = versions.max.min(LAST_VERSION_WITH_NAMES);
     }
+
     // The version tells the leader which protocol the transaction uses, and so whether it must add
     // the partition itself.
     if turn.state.is_transactional() {
@@ -142,6 +150,7 @@ fn build_request(
     if turn.state.is_transactional() {
         request.transactional_id = Some(turn.state.settings.transactional_id.to_string());
     }
+
     ClientRequest {
         versions,
         expects_response: settings.acks != Acks::None,

@@ -50,6 +50,7 @@ impl ProduceResponseHandler<'_> {
         // Use the same jitter for all batches of the request, so that they are sent again in one
         // request.
         self.turn.client.backoff().change_jitter();
+
         let sizes = self.turn.client.network.sizes(self.request.node);
         let is_request_oversized = sizes.may_have_outgrown_peer(self.turn.settings.limits.bounds);
         let no_response = |cause| AttemptResult::NoResponse { cause, is_request_oversized };
@@ -66,6 +67,7 @@ impl ProduceResponseHandler<'_> {
             Err(failure) if may_have_been_sent(&failure) => no_response(failure.to_string().into()),
             Err(failure) => AttemptResult::NotSent { cause: failure.to_string().into() },
         };
+
         for topic in &self.request.topics {
             for (_, queue) in &topic.partitions {
                 if let Some(sent) = self.take_in_flight(*queue) {
@@ -88,7 +90,9 @@ impl ProduceResponseHandler<'_> {
                 return Err(format!("the broker's response cannot be decoded: {error}").into());
             }
         };
+
         self.apply_throttle(body.throttle_time_ms, response.version);
+
         let nodes: Vec<Node> = body.node_endpoints.iter().filter_map(node_of).collect();
         let sent_topics = SentTopicIndex::new(&self.request.topics);
         for answered in body.responses {
@@ -100,6 +104,7 @@ impl ProduceResponseHandler<'_> {
                 next_place = place + 1;
                 let (_, queue) = topic.partitions[place];
                 let Some(sent) = self.take_in_flight(queue) else { continue };
+
                 let result = if partition.error_code.is_ok() {
                     AttemptResult::Acknowledged {
                         base_offset: if_known(partition.base_offset),
@@ -121,6 +126,7 @@ impl ProduceResponseHandler<'_> {
         let node = self.request.node;
         network.metrics().lock().client().record(SensorId::ThrottleTime, throttle_time_ms.into());
         network.metrics().observe(node, Traffic::Throttle(throttle_time_ms));
+
         if version >= FIRST_VERSION_TO_THROTTLE {
             let millis = u64::try_from(throttle_time_ms).unwrap_or(0);
             network.throttle(node, Duration::from_millis(millis), self.turn.now);
@@ -149,6 +155,7 @@ impl ProduceResponseHandler<'_> {
         if !has_hint {
             return;
         }
+
         // If the topic was recreated since the request, the epoch belongs to the former topic. It
         // is probably higher than those of the new one, so the client would take the real leader
         // for outdated.
@@ -159,6 +166,7 @@ impl ProduceResponseHandler<'_> {
         {
             return;
         }
+
         let hint = LeaderHint { leader_id: leader.leader_id, leader_epoch: leader.leader_epoch };
         if !metadata.apply_leader_hint(&queue.topic, queue.partition, hint, nodes) {
             // Even if the hint names no usable broker, a newer epoch shows that the cached leader
@@ -187,14 +195,17 @@ impl ProduceResponseHandler<'_> {
         let node = sent.node;
         let size = sent.batch.size();
         let batch_size = self.turn.settings.batch_size;
+
         if let AttemptResult::NoResponse { cause, .. } = &mut result {
             *cause = with_size_advice(cause, &sent.batch);
         }
         self.note_failure(id, &mut sent, &result);
+
         let Some(partition) = self.partitions.expected_mut(id) else { return };
         if matches!(result, AttemptResult::Acknowledged { .. }) {
             partition.streak.end();
         }
+
         let is_too_large = matches!(
             result.code(),
             Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE)
@@ -225,6 +236,7 @@ impl ProduceResponseHandler<'_> {
         let settings = self.turn.settings;
         let now = self.turn.now;
         let client = &mut *self.turn.client;
+
         let error = match result {
             AttemptResult::Acknowledged { .. } => return,
             AttemptResult::Error { response, .. } => {
@@ -248,16 +260,19 @@ impl ProduceResponseHandler<'_> {
             }
             AttemptResult::NotSent { cause } => Arc::clone(cause),
         };
+
         // Without idempotence, each attempt that gets no answer may be another copy in the log, so
         // `retries` must limit all of them.
         let may_be_exempt_from_retries = sent.batch.sequence.is_some() || result.code().is_some();
         if may_be_exempt_from_retries {
             sent.batch.early_attempts.note_failure(now);
         }
+
         if let Some(partition) = self.partitions.expected_mut(id) {
             partition.report_failure(&error, client.warnings(), now);
             partition.last_error.set(error, now);
         }
+
         // The partition may now be able to use another leader.
         self.routes.mark_stale();
     }
@@ -271,6 +286,7 @@ impl ProduceResponseHandler<'_> {
         if !was_higher || bytes < self.turn.settings.batch_size {
             return;
         }
+
         let topic = Arc::clone(&partition.queue.topic);
         for other in self.partitions.iter_mut() {
             if other.queue.topic == topic {
@@ -359,6 +375,7 @@ fn with_size_advice(cause: &Arc<str>, batch: &ProducerBatch) -> Arc<str> {
     if !could_be_smaller || !had_unknown_outcome {
         return Arc::clone(cause);
     }
+
     format!(
         "{cause}; the batch has {size} bytes: if that is too large for a gateway or a slow link \
          on the way, lower `milena.batch.max.bytes`"

@@ -173,6 +173,7 @@ fn paced_until(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> Instan
     if network.in_flight(node) < 2 || turn.settings.linger.is_zero() {
         return Instant::ORIGIN;
     }
+
     let requests = u32::try_from(network.in_flight_limit()).unwrap_or(u32::MAX).max(1);
     queue.sent_at + network.sizes(node).round_trip() / requests
 }
@@ -187,10 +188,12 @@ fn ready_size_for(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> usi
         // response will.
         return usize::MAX;
     }
+
     let half_request = settings.max_request_size / 2;
     if queue.awaits_first_request {
         return half_request;
     }
+
     let batch_limit = settings.limits.sent_batch(network.sizes(node));
     size_for_load(settings.batch_size, in_flight).min(half_request).min(batch_limit.bytes)
 }

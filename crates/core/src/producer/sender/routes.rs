@@ -1,4 +1,5 @@
-//! [`Routes`]: the active partitions grouped by leader, and what the Sender remembers about each leader.
+//! [`Routes`]: the active partitions grouped by leader, and what the Sender remembers about each
+//! leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -106,11 +107,13 @@ impl Routes {
             Some(routed) => !Arc::ptr_eq(routed, cluster),
             None => true,
         };
+
         if has_new_metadata || self.are_stale {
             self.cluster = Some(Arc::clone(cluster));
             self.are_stale = false;
             self.retain(|_| false);
             self.add_missing(active, partitions, turn);
+
             let cluster = turn.client.metadata.cluster();
             self.nodes.retain(|node, queue| {
                 !queue.partitions.is_empty() || cluster.node(*node).is_some()
@@ -118,6 +121,7 @@ impl Routes {
         } else if self.routed_count < active.len() {
             self.add_missing(active, partitions, turn);
         }
+
         has_new_metadata
     }
 
@@ -132,12 +136,14 @@ impl Routes {
         self.routed_count = active.len();
         self.version += 1;
         work::count(unrouted.len());
+
         let policy = turn.settings.policy;
         for id in unrouted {
             let Some(partition) = partitions.expected_mut(*id) else { continue };
             copy_metadata(partition, turn.client.metadata.cluster(), policy);
             // A new topic id may have ended the partition's sequence.
             partition.resolve(policy, turn.state);
+
             match partition.leader {
                 Some(node) => self.nodes.entry(node).or_default().partitions.push(*id),
                 None => self.leaderless.push(*id),
@@ -150,6 +156,7 @@ impl Routes {
         if retired.is_empty() {
             return;
         }
+
         retired.sort_unstable();
         self.retain(|id| retired.binary_search(id).is_err());
     }
@@ -184,6 +191,7 @@ impl Routes {
                 }
             }
         }
+
         // Do not request again while a refresh is pending: the response to the first request would
         // then be treated as outdated.
         if !metadata.update_requested() {
@@ -196,6 +204,7 @@ impl Routes {
         let mut unrouted: BTreeSet<QueueId> = active.iter().copied().collect();
         assert_eq!(unrouted.len(), active.len(), "a partition is active twice");
         assert_eq!(self.routed_count, active.len(), "the number of partitions with a route");
+
         let mut check_route = |leader: Option<NodeId>, ids: &[QueueId]| {
             for id in ids {
                 assert!(
@@ -206,6 +215,7 @@ impl Routes {
                 assert_eq!(known, Some(leader), "the leader of {id:?}");
             }
         };
+
         for (node, queue) in &self.nodes {
             check_route(Some(*node), &queue.partitions);
         }

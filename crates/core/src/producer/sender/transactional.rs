@@ -56,6 +56,7 @@ pub(super) fn apply_to_partitions(
 ) {
     let has_timed_out = has_timed_out(turn.state, turn.now);
     let is_aborting = turn.state.transaction.handling == RecordHandling::Discard;
+
     work::count(active.len());
     for id in active {
         let Some(partition) = partitions.expected_mut(*id) else { continue };
@@ -120,6 +121,7 @@ fn check_addition(partition: &mut PartitionState, wake: &mut WakeTime, turn: &mu
     if !partition.awaits_addition {
         return;
     }
+
     // Send only one batch at first. The leader may have forgotten the producer since its last
     // transaction, and would accept any sequence number.
     partition.sequence.is_probing = true;
@@ -153,6 +155,7 @@ fn time_out_records(
         timeout: state.settings.timeout,
         waited_for,
     };
+
     give_up_in_flight(partition, GiveUp::All, &error, requests, state);
     fail_unsent(partition, &error, state);
 }
@@ -211,6 +214,7 @@ fn fail_unsent(partition: &mut PartitionState, error: &ProduceError, state: &mut
         }
         batch.complete(Outcome::Failed(error.clone()));
     }
+
     while let Some(batch) = partition.queue.take() {
         batch.completer.complete(Outcome::Failed(error.clone()));
     }

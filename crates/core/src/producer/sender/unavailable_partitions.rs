@@ -41,13 +41,16 @@ impl UnavailablePartitions {
         if are_all_available && self.reasons.is_empty() {
             return;
         }
+
         let is_up_to_date = self.routes_version == routes.version()
             && self.responsiveness_changes == network.responsiveness_changes();
         if is_up_to_date {
             return;
         }
+
         self.routes_version = routes.version();
         self.responsiveness_changes = network.responsiveness_changes();
+
         self.reasons.clear();
         work::count(active.len());
         for id in active {
@@ -56,6 +59,7 @@ impl UnavailablePartitions {
                 self.reasons.insert(*id, reason.into());
             }
         }
+
         turn.pool().set_unavailable(&self.reasons);
     }
 }
