@@ -7,7 +7,7 @@ use std::sync::Arc;
 use milena_protocol::ErrorCode;
 
 use super::locked_record::{
-    AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage,
+    AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage, RenewalTimer,
 };
 use crate::cluster::TopicPartition;
 use crate::error::{Advice, Error, ErrorKind};
@@ -43,6 +43,7 @@ impl UnconfirmedOffsets {
             ),
             _ => ("", None),
         };
+
         let text = format!(
             "acknowledgements of {partition} failed, so records from offset {first} to {last} may \
              be processed twice: {error}{remedy}"
@@ -100,16 +101,18 @@ impl Acknowledgement {
     /// Sending it would make the broker reject all acknowledgements for its partition in the
     /// request.
     pub(super) fn lock_error(&self, now: Instant) -> Option<Error> {
-        let expiry =
-            || (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE));
-        self.source.loss.get().cloned().or_else(expiry)
+        if let Some(loss) = self.source.loss.get() {
+            return Some(loss.clone());
+        }
+        (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE))
     }
 
     fn is_continued_by(&self, next: &Self) -> bool {
         Arc::ptr_eq(&self.source, &next.source)
             && !self.is_renewal()
-            && (self.kind, self.deadline, self.last.checked_add(1))
-                == (next.kind, next.deadline, Some(next.first))
+            && self.kind == next.kind
+            && self.deadline == next.deadline
+            && self.last.checked_add(1) == Some(next.first)
     }
 }
 
@@ -126,7 +129,7 @@ pub(super) struct Acknowledgements {
     committed_until: u64,
     results: AcknowledgementResults,
     /// The records that renew themselves, by the time of their next renewal.
-    timers: BTreeMap<(Instant, u64), LockedRecord>,
+    timers: BTreeMap<RenewalTimer, LockedRecord>,
     /// Renewed records for the next poll.
     pub(super) returning: Vec<LockedRecord>,
 }
@@ -155,6 +158,7 @@ impl Acknowledgements {
         if let Some(timer) = lock.timer.take() {
             self.timers.remove(&timer);
         }
+
         let offset = record.record.offset;
         let new = Acknowledgement::new(&record.source, offset..=offset, kind, lock.period);
         if kind != AcknowledgeType::Renew {
@@ -170,23 +174,28 @@ impl Acknowledgements {
         let is_needed =
             lock.stage != RecordStage::Acknowledged && lock.keep_until > lock.period.deadline();
         if is_needed && !lock.is_renewing && lock.timer.is_none() {
-            let timer = (lock.period.began_at + lock.period.timeout / 2, self.next_number);
+            let due_at = lock.period.began_at + lock.period.timeout / 2;
+            let timer = RenewalTimer { due_at, number: self.next_number };
             self.next_number += 1;
-            self.timers.insert(*lock.timer.insert(timer), record.clone());
+            lock.timer = Some(timer);
+            self.timers.insert(timer, record.clone());
         }
     }
 
     pub(super) fn next_renewal_at(&self) -> Instant {
-        self.timers.keys().next().map_or(Instant::FAR_FUTURE, |(at, _)| *at)
+        self.timers.keys().next().map_or(Instant::FAR_FUTURE, |timer| timer.due_at)
     }
 
     /// Returns the new acknowledgements, including the renewals that are due. The driver must
     /// complete each of them.
     pub(super) fn take_new(&mut self, now: Instant) -> Vec<Acknowledgement> {
-        while let Some(timer) = self.timers.first_entry().filter(|timer| timer.key().0 <= now) {
+        while let Some(timer) = self.timers.first_entry()
+            && timer.key().due_at <= now
+        {
             let record = timer.remove();
             self.push_record(&record, &mut record.lock.lock(), AcknowledgeType::Renew);
         }
+
         let from = std::mem::replace(&mut self.taken_until, self.next_number);
         self.pending.range(from..).map(|(_, new)| new.clone()).collect()
     }
@@ -200,14 +209,18 @@ impl Acknowledgements {
             if let Ok(period) = result {
                 lock.period = period;
                 self.schedule_renewal(record, &mut lock);
-                self.returning
-                    .extend((lock.stage == RecordStage::Returning).then(|| record.clone()));
+                if lock.stage == RecordStage::Returning {
+                    self.returning.push(record.clone());
+                }
             }
         }
+
         self.results.entry(ended.source.partition.clone()).or_insert(Ok(()));
         // A failed release has the same effect as a successful one, so it is not reported.
         let is_harmless = matches!(ended.kind, AcknowledgeType::Gap | AcknowledgeType::Release);
-        if let Some(error) = result.err().filter(|_| !is_harmless) {
+        if let Err(error) = result
+            && !is_harmless
+        {
             self.add_failure(&ended.source.partition, ended.first..=ended.last, error);
         }
     }

@@ -1,4 +1,5 @@
-//! [`AcquiredBatches`]: the locked offsets of a partition in a response. Kafka: `ShareCompletedFetch`.
+//! [`AcquiredBatches`]: the locked offsets of a partition in a response. Kafka:
+//! `ShareCompletedFetch`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -60,6 +61,7 @@ impl AcquiredBatches {
             }
             is_valid
         });
+
         Self { source, period, bytes, count: count.min(i32::MAX.into()), ranges: ranges.into() }
     }
 
@@ -74,16 +76,21 @@ impl AcquiredBatches {
     pub(super) fn decode(mut self, check_crcs: bool, budget: usize) -> DecodedBatches {
         let mut decoded = DecodedBatches::default();
         let mut batches = AnyRecordBatches::new(self.bytes.clone());
+
         loop {
             if decoded.inflated >= budget && !self.ranges.is_empty() {
                 self.bytes = batches.remaining().clone();
                 self.count -= decoded.records.len() as i64;
                 return DecodedBatches { rest: Some(self), ..decoded };
             }
+
             let Some(Ok(batch)) = batches.next() else { break };
-            let (kind, result) = match check_crcs.then(|| batch.check_crc()) {
-                Some(Err(error)) => (AcknowledgeType::Reject, Err(error)),
-                _ => (AcknowledgeType::Release, self.decode_batch(&batch, &mut decoded)),
+            // A damaged batch is rejected for good. One that only cannot be decoded here is
+            // released.
+            let (kind, result) = if check_crcs && let Err(error) = batch.check_crc() {
+                (AcknowledgeType::Reject, Err(error))
+            } else {
+                (AcknowledgeType::Release, self.decode_batch(&batch, &mut decoded))
             };
             if let Err(error) = result {
                 // The last offset in a damaged header may be wrong. We must not let it make us
@@ -95,6 +102,7 @@ impl AcquiredBatches {
                 self.fail_to(end, kind, &error, &mut decoded);
             }
         }
+
         // The leader never delivers a gap again, so offsets in unreadable bytes must not count as
         // gaps.
         if !batches.remaining().is_empty()
@@ -102,6 +110,7 @@ impl AcquiredBatches {
         {
             self.fail_to(i64::MAX, AcknowledgeType::Release, &error, &mut decoded);
         }
+
         self.skip_to(i64::MAX, AcknowledgeType::Gap, &mut decoded);
         decoded
     }
@@ -111,16 +120,21 @@ impl AcquiredBatches {
         batch: &AnyRecordBatch,
         decoded: &mut DecodedBatches,
     ) -> Result<(), RecordsError> {
-        if batch.is_control()
-            || self.ranges.front().is_none_or(|range| range.first_offset > batch.last_offset())
-        {
+        if batch.is_control() {
             return Ok(());
         }
+        let has_locked_offsets =
+            self.ranges.front().is_some_and(|range| range.first_offset <= batch.last_offset());
+        if !has_locked_offsets {
+            return Ok(());
+        }
+
         for record in batch.records(DECOMPRESSED_MAX)? {
             let record = record?;
             let payload: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
             decoded.inflated +=
                 size_of::<AcquiredRecord>() + payload + record.headers.encoded_len();
+
             self.skip_to(record.offset, AcknowledgeType::Gap, decoded);
             if let Some(range) = self.take_before(record.offset.saturating_add(1)) {
                 decoded.records.push(AcquiredRecord {
@@ -142,23 +156,22 @@ impl AcquiredBatches {
         if range.last_offset < end {
             return self.ranges.pop_front();
         }
+
         let part = AcquiredRecords { last_offset: end - 1, ..*range };
         range.first_offset = end;
         Some(part)
     }
 
+    /// Acknowledges the locked offsets before `end` as `kind`, without delivering them.
     fn skip_to(&mut self, end: i64, kind: AcknowledgeType, decoded: &mut DecodedBatches) {
         while let Some(range) = self.take_before(end) {
             let offsets = range.first_offset..=range.last_offset;
-            decoded.acknowledgements.push(Acknowledgement::new(
-                &self.source,
-                offsets,
-                kind,
-                self.period,
-            ));
+            let skipped = Acknowledgement::new(&self.source, offsets, kind, self.period);
+            decoded.acknowledgements.push(skipped);
         }
     }
 
+    /// Like [`skip_to`](Self::skip_to), and reports the error if any locked offset is affected.
     fn fail_to(
         &mut self,
         end: i64,
@@ -167,12 +180,10 @@ impl AcquiredBatches {
         decoded: &mut DecodedBatches,
     ) {
         if let Some(range) = self.ranges.front().filter(|range| range.first_offset < end) {
-            decoded.errors.push(Error::of_records(
-                &self.source.partition,
-                range.first_offset,
-                error,
-            ));
+            let error = Error::of_records(&self.source.partition, range.first_offset, error);
+            decoded.errors.push(error);
         }
+
         self.skip_to(end, kind, decoded);
     }
 }

@@ -12,8 +12,12 @@ use crate::error::Error;
 use crate::sync::{Mutex, OnceLock};
 use crate::time::Instant;
 
-/// A topic id and a partition, as the requests of share groups name them.
-pub(super) type PartitionKey = (Uuid, i32);
+/// A partition, as the requests of share groups name it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PartitionKey {
+    pub(super) topic_id: Uuid,
+    pub(super) index: i32,
+}
 
 /// The application's decision about a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +73,14 @@ pub(super) enum RecordStage {
     Acknowledged,
 }
 
+/// The key of a planned renewal. Timers are sorted by their time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RenewalTimer {
+    pub(super) due_at: Instant,
+    /// Tells apart the timers that are due at the same time.
+    pub(super) number: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct RecordLock {
     pub(super) stage: RecordStage,
@@ -81,7 +93,7 @@ pub(super) struct RecordLock {
     /// The lock is renewed automatically until its deadline reaches this time.
     pub(super) keep_until: Instant,
     /// The key of the timer for the next renewal.
-    pub(super) timer: Option<(Instant, u64)>,
+    pub(super) timer: Option<RenewalTimer>,
 }
 
 impl RecordLock {

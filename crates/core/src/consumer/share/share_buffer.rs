@@ -122,11 +122,9 @@ impl ShareBuffer {
     pub(super) fn take_unread(&mut self, max_records: i64, now: Instant) -> Vec<AcquiredBatches> {
         let mut taken = Vec::new();
         let mut count = 0;
-        while self
-            .unread
-            .front()
-            .is_some_and(|next| count == 0 || count + next.count <= max_records)
-            && let Some(next) = self.unread.pop_front()
+
+        while let Some(next) =
+            self.unread.pop_front_if(|next| count == 0 || count + next.count <= max_records)
         {
             if now >= next.period.deadline() {
                 tracing::warn!(
@@ -139,6 +137,7 @@ impl ShareBuffer {
                 taken.push(next);
             }
         }
+
         taken
     }
 
@@ -147,6 +146,7 @@ impl ShareBuffer {
         let returning = &mut self.acknowledgements.returning;
         returning.retain(|record| record.lock.lock().stage == RecordStage::Returning);
         returning.sort_by_key(|record| (record.source.key, record.record.offset));
+
         let count = returning.len().min(usize::try_from(max_records).unwrap_or(usize::MAX));
         returning
             .drain(..count)
@@ -160,14 +160,17 @@ impl ShareBuffer {
         let mut renewals = Vec::new();
         self.polled.retain(|record| {
             let mut lock = record.lock.lock();
-            let RecordStage::Polled(kind) = lock.stage else { return false };
-            match kind.or(lock.is_unreadable.then_some(AcknowledgeType::Release)).or(default) {
+            let RecordStage::Polled(chosen) = lock.stage else { return false };
+            let fallback =
+                if lock.is_unreadable { Some(AcknowledgeType::Release) } else { default };
+            match chosen.or(fallback) {
                 Some(AcknowledgeType::Renew) => renewals.push(record.clone()),
                 Some(kind) => self.acknowledgements.push_record(record, &mut lock, kind),
                 None => return true,
             }
             false
         });
+
         // Renewals have their own request, so they are queued together.
         for record in renewals {
             let mut lock = record.lock.lock();
@@ -198,9 +201,8 @@ pub(super) struct PollPace {
 impl PollPace {
     pub(super) fn begin_poll(&mut self, now: Instant) {
         self.polled_at = now;
-        if let Some(latest) =
-            (now - self.progressed_at).checked_div(std::mem::take(&mut self.in_hand))
-        {
+        let handled = std::mem::take(&mut self.in_hand);
+        if let Some(latest) = (now - self.progressed_at).checked_div(handled) {
             // The estimate rises immediately when the application slows down, but falls only
             // gradually when it speeds up.
             let average = self.time_per_record.map_or(latest, |before| (before * 3 + latest) / 4);

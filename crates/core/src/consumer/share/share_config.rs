@@ -43,7 +43,8 @@ settings! {
     "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis(0..);
     /// With `implicit`, a poll or a commit accepts the records of the last poll that have no
     /// acknowledgement. With `explicit`, such records make the poll fail.
-    "share.acknowledgement.mode" acknowledgement_mode: AcknowledgementMode = AcknowledgementMode::Implicit, ACKNOWLEDGEMENT_MODE;
+    "share.acknowledgement.mode" acknowledgement_mode: AcknowledgementMode =
+        AcknowledgementMode::Implicit, ACKNOWLEDGEMENT_MODE;
     /// With `batch_optimized`, a poll returns whole batches. With `record_limit`, it returns at
     /// most max.poll.records, and the consumer never fetches ahead.
     "share.acquire.mode" acquire_mode: AcquireMode = AcquireMode::BatchOptimized, ACQUIRE_MODE;

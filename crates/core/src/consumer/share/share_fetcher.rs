@@ -1,4 +1,5 @@
-//! [`ShareFetcher`]: fetches records from the leaders, and sends their acknowledgements. Kafka: `ShareConsumeRequestManager`.
+//! [`ShareFetcher`]: fetches records from the leaders, and sends their acknowledgements. Kafka:
+//! `ShareConsumeRequestManager`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -68,8 +69,8 @@ impl ShareFetcher {
         } else if self.retries.get(&key).is_none_or(|retry| turn.now >= retry.next_at) {
             let cluster = turn.client.metadata.cluster();
             leader = cluster
-                .topic_name(key.0)
-                .and_then(|topic| cluster.leader(topic, key.1))
+                .topic_name(key.topic_id)
+                .and_then(|topic| cluster.leader(topic, key.index))
                 .map(|node| node.id);
             if let Some(id) = leader {
                 self.sessions.entry(id).or_insert_with(|| ShareSession::new(id));
@@ -78,16 +79,18 @@ impl ShareFetcher {
                 self.back_off(key, "the metadata has no leader for the partition", turn);
             }
         }
-        self.sessions
-            .iter_mut()
-            .for_each(|(id, session)| session.set_wanted(key, leader == Some(*id)));
+
+        for (id, session) in &mut self.sessions {
+            session.set_wanted(key, leader == Some(*id));
+        }
     }
 
     fn back_off(&mut self, key: PartitionKey, cause: impl Display, turn: &mut ShareTurn<'_>) {
         let retry = self.retries.entry(key).or_default();
-        let partition = match turn.client.metadata.cluster().topic_name(key.0) {
-            Some(topic) => format!("{topic}-{}", key.1),
-            None => format!("partition {} of the topic with id {}", key.1, key.0),
+        let PartitionKey { topic_id, index } = key;
+        let partition = match turn.client.metadata.cluster().topic_name(topic_id) {
+            Some(topic) => format!("{topic}-{index}"),
+            None => format!("partition {index} of the topic with id {topic_id}"),
         };
         turn.client.warnings().note_failure(
             &mut retry.streak,
@@ -96,6 +99,7 @@ impl ShareFetcher {
             cause,
             turn.now,
         );
+
         retry.back_off(turn.client.backoff(), turn.now);
         self.retry_timers.insert((retry.next_at, key));
     }
@@ -104,23 +108,25 @@ impl ShareFetcher {
     fn queue_acknowledgements(&mut self, new: Vec<Acknowledgement>, turn: &ShareTurn<'_>) {
         let mut unsendable = Vec::new();
         for one in new {
-            self.sessions
-                .get_mut(&one.source.node)
-                .map_or(&mut unsendable, |session| &mut session.queue)
-                .push(one);
+            match self.sessions.get_mut(&one.source.node) {
+                Some(session) => session.queue.push(one),
+                None => unsendable.push(one),
+            }
         }
+
         for session in self.sessions.values_mut() {
             unsendable
                 .extend(session.queue.extract_if(.., |one| one.lock_error(turn.now).is_some()));
             // A commit must not wait for a silent broker that is no longer the leader.
-            if let Some(request) =
-                session.in_flight.as_mut().filter(|request| turn.now >= request.overdue_at)
+            if let Some(request) = &mut session.in_flight
+                && turn.now >= request.overdue_at
             {
                 unsendable.extend(
                     request.acknowledgements.extract_if(.., |one| one.source.loss.get().is_some()),
                 );
             }
         }
+
         let ends = unsendable.into_iter().map(|one| {
             let error = one.lock_error(turn.now).unwrap_or_else(|| RequestFailure::Closed.into());
             (one, Err(error))
@@ -139,25 +145,27 @@ impl ShareFetcher {
             self.lock_timeout = Duration::from_millis(millis);
         }
         let period = LockPeriod { began_at: request.sent_at, timeout: self.lock_timeout };
+
         let Some(session) = self.sessions.get_mut(&id) else {
             return bug!("broker {id} has responded without a share session");
         };
         session.advance(None);
         let code_of = |key| response.partitions.get(&key).map(|data| data.acknowledge_error_code);
         handle_acknowledged(session, request.acknowledgements, code_of, period, turn);
+
         let partitions = response.partitions.into_iter();
         let acquired: Vec<AcquiredBatches> = partitions
             .filter_map(|entry| self.handle_partition(id, entry, &response.endpoints, period, turn))
             .collect();
-        let (Some(session), Some(throttle_ms)) =
-            (self.sessions.get_mut(&id), response.fetch_throttle_ms)
-        else {
-            return;
-        };
+
+        // The rest concerns only fetches, and only their responses have a throttle time.
+        let Some(throttle_ms) = response.fetch_throttle_ms else { return };
+        let Some(session) = self.sessions.get_mut(&id) else { return };
         let count: i64 = acquired.iter().map(|batches| batches.count).sum();
         session.last_fetch.was_full = count >= turn.state.config.consumer.max_poll_records;
         session.fetch_retry.reset();
         session.check_leaders(turn.client.metadata.cluster());
+
         turn.client
             .network
             .metrics()
@@ -169,6 +177,7 @@ impl ShareFetcher {
             )
             .record(SensorId::RecordsPerRequest, count as f64)
             .record(SensorId::ThrottleTime, throttle_ms.into());
+
         if count > 0 {
             turn.state
                 .publish(|buffer| acquired.into_iter().for_each(|batches| buffer.push(batches)));
@@ -186,8 +195,11 @@ impl ShareFetcher {
     ) -> Option<AcquiredBatches> {
         let session = self.sessions.get_mut(&id)?;
         let metadata = &mut turn.client.metadata;
-        let partition =
-            TopicPartition::new(Arc::clone(metadata.cluster().topic_name(key.0)?), key.1);
+        let partition = TopicPartition::new(
+            Arc::clone(metadata.cluster().topic_name(key.topic_id)?),
+            key.index,
+        );
+
         let code = data.error_code;
         if let Some(code) =
             [code, data.acknowledge_error_code].into_iter().find(|code| ends_locks(*code))
@@ -197,12 +209,13 @@ impl ShareFetcher {
                 leader_id: data.current_leader.leader_id,
                 leader_epoch: data.current_leader.leader_epoch,
             };
-            if !metadata.apply_leader_hint(&partition.topic, key.1, hint, endpoints) {
+            if !metadata.apply_leader_hint(&partition.topic, key.index, hint, endpoints) {
                 metadata.request_update(RefreshReason::Stale(code));
             }
         } else if code.refreshes_metadata() {
             metadata.request_update(RefreshReason::Stale(code));
         }
+
         if code.is_ok() {
             if data.acquired_records.is_empty() {
                 if let Some(retry) = self.retries.get_mut(&key) {
@@ -211,25 +224,25 @@ impl ShareFetcher {
                 return None;
             }
             self.retries.remove(&key);
-            return Some(AcquiredBatches::new(
-                session.source(key, partition),
-                period,
-                // A detached record must not keep the records of other partitions in memory
-                // (behaviour share_90).
-                if data.records.len() <= COPIED_SLICE_MAX {
-                    Bytes::copy_from_slice(&data.records)
-                } else {
-                    data.records
-                },
-                data.acquired_records,
-            ));
+            let source = session.source(key, partition);
+
+            // A detached record must not keep the records of other partitions in memory (behaviour
+            // share_90).
+            let bytes = if data.records.len() <= COPIED_SLICE_MAX {
+                Bytes::copy_from_slice(&data.records)
+            } else {
+                data.records
+            };
+            return Some(AcquiredBatches::new(source, period, bytes, data.acquired_records));
         }
-        let may_pass = code.is_retriable() || ends_locks(code) || code.is_unknown();
-        if may_pass && code != ErrorCode::CORRUPT_MESSAGE {
+
+        let is_transient = code.is_retriable() || ends_locks(code) || code.is_unknown();
+        if is_transient && code != ErrorCode::CORRUPT_MESSAGE {
             tracing::debug!(%partition, %code, "the fetch failed and will be retried");
         } else {
             turn.state.publish(|buffer| buffer.report(errors::partition_refused(&partition, code)));
         }
+
         // Remove the partition from the session. Otherwise its error would make every fetch return
         // immediately, instead of waiting for the other partitions.
         session.set_wanted(key, false);
@@ -254,7 +267,8 @@ fn handle_failure(
         turn.client.warnings().note_failure(streak, Activity::Fetch, broker, cause, turn.now);
         session.fetch_retry.back_off(turn.client.backoff(), turn.now);
     }
-    let may_pass = match &result {
+
+    let is_transient = match &result {
         Ok(code) if code.is_retriable() && session.is_open() && !ends_session(*code) => {
             session.advance(request.changes);
             session.acknowledge_retry.back_off(turn.client.backoff(), turn.now);
@@ -268,6 +282,7 @@ fn handle_failure(
         }
         Err(_) => false,
     };
+
     // A renewal that the broker does not support was never sent.
     let is_unsent = !is_fetch && matches!(result, Err(RequestFailure::UnsupportedVersion { .. }));
     let error = result.map_or_else(Error::from, Error::from_code);
@@ -278,7 +293,8 @@ fn handle_failure(
         request.acknowledgements.into_iter().map(|one| (one, Err(error.clone()))).collect(),
         turn,
     );
-    if is_fetch && !may_pass {
+
+    if is_fetch && !is_transient {
         turn.state.publish(|buffer| buffer.report(errors::share_fetch_failed(error)));
     } else {
         tracing::info!(node = session.lane.id, %error, "a request of the share session failed");
@@ -306,6 +322,7 @@ fn handle_acknowledged(
             }
         }
     }
+
     if !repeated.is_empty() {
         session.acknowledge_retry.back_off(turn.client.backoff(), turn.now);
         session.queue.splice(..0, repeated);
@@ -328,8 +345,15 @@ fn complete(ends: Vec<AcknowledgementEnd>, turn: &ShareTurn<'_>) {
             .record(SensorId::AcknowledgementsFailed, records);
         let partition = &one.source.partition;
         let offset = one.first;
-        tracing::warn!(%partition, offset, records, %error, "acknowledgements failed: the records may be redelivered");
+        tracing::warn!(
+            %partition,
+            offset,
+            records,
+            %error,
+            "acknowledgements failed: the records may be redelivered"
+        );
     }
+
     if !ends.is_empty() {
         turn.state.publish(|buffer| {
             ends.into_iter()
@@ -355,12 +379,14 @@ impl RequestManager<ShareState> for ShareFetcher {
     fn poll(&mut self, turn: &mut ShareTurn<'_>) -> Instant {
         let config = Arc::clone(&turn.state.config);
         let now = turn.now;
+
         while self.retry_timers.first().is_some_and(|(at, _)| *at <= now) {
             turn.state.changed.extend(self.retry_timers.pop_first().map(|(_, key)| key));
         }
         for key in std::mem::take(&mut turn.state.changed) {
             self.place(key, turn);
         }
+
         let mut buffer = turn.state.buffer.lock();
         let new = buffer.acknowledgements.take_new(now);
         let is_committing = buffer.acknowledgements.is_committing();
@@ -368,23 +394,30 @@ impl RequestManager<ShareState> for ShareFetcher {
         let mut demand = FetchDemand::new(&config, &buffer, self.lock_timeout);
         drop(buffer);
         self.queue_acknowledgements(new, turn);
+
         let mut sessions: Vec<&mut ShareSession> = self.sessions.values_mut().collect();
         sessions.iter().for_each(|session| demand.count_session(session, now));
         // If not all brokers can be asked at once, they take turns.
         sessions.sort_by_key(|session| session.last_fetch.token);
+
         for session in sessions {
             let max_wait = demand.max_wait(session, now);
             let must_close = self.is_closing && session.is_open() && session.queue.is_empty();
             let has_work = session.in_flight.is_none()
                 && (max_wait.is_some() || must_close || !session.queue.is_empty());
+
             if has_work && !turn.client.network.ready(session.lane, now) {
                 poll_at = poll_at.min(turn.client.network.poll_delay(session.lane, now));
             } else if has_work {
+                // A fetch may wait for records, so urgent acknowledgements get a request of their
+                // own.
                 let acknowledgements = session.take_acknowledgements(now);
                 let is_urgent =
                     !acknowledgements.is_empty() && (is_committing || !session.queue.is_empty());
-                if let Some(max_wait) =
-                    max_wait.filter(|_| !is_urgent && session.can_fetch_with(&acknowledgements))
+
+                if let Some(max_wait) = max_wait
+                    && !is_urgent
+                    && session.can_fetch_with(&acknowledgements)
                 {
                     session.fetch(acknowledgements, max_wait, turn);
                     session.last_fetch.deliveries = demand.pace.deliveries;
@@ -395,8 +428,10 @@ impl RequestManager<ShareState> for ShareFetcher {
                     session.close(turn);
                 }
             }
+
             poll_at = poll_at.min(next_timeout(session, now));
         }
+
         self.retry_timers.first().map_or(poll_at, |(at, _)| poll_at.min(*at))
     }
 
@@ -408,6 +443,7 @@ impl RequestManager<ShareState> for ShareFetcher {
         else {
             return;
         };
+
         let result = match request.changes {
             Some(_) => turn
                 .client
@@ -418,6 +454,7 @@ impl RequestManager<ShareState> for ShareFetcher {
                 .decode::<ShareAcknowledgeRequest>(&completion, turn.now)
                 .map(ShareResponse::from),
         };
+
         let lane = session.lane;
         match result {
             Ok(response) if response.error_code.is_ok() => {
@@ -426,6 +463,7 @@ impl RequestManager<ShareState> for ShareFetcher {
             Ok(response) => handle_failure(session, request, Ok(response.error_code), turn),
             Err(failure) => handle_failure(session, request, Err(failure), turn),
         }
+
         // The engine reports the end of a connection before its last response.
         if turn.client.network.state(lane) == ConnectionState::Disconnected
             && let Some(session) = self.sessions.get_mut(&lane.id)
@@ -437,10 +475,13 @@ impl RequestManager<ShareState> for ShareFetcher {
     fn handle_metadata(&mut self, change: &MetadataChange, turn: &mut ShareTurn<'_>) {
         let cluster = turn.client.metadata.cluster();
         self.sessions.values_mut().for_each(|session| session.check_leaders(cluster));
+
         for key in &turn.state.assignment {
-            if change.nodes_changed
-                || cluster.topic_name(key.0).is_none_or(|topic| change.topics.contains(topic))
-            {
+            let has_changed = change.nodes_changed
+                || cluster
+                    .topic_name(key.topic_id)
+                    .is_none_or(|topic| change.topics.contains(topic));
+            if has_changed {
                 self.retries.remove(key);
                 turn.state.changed.insert(*key);
             }
@@ -462,14 +503,20 @@ impl RequestManager<ShareState> for ShareFetcher {
     /// Closes the sessions. This waits for a silent broker only if there are acknowledgements for
     /// it, because closing the connection also releases its records.
     fn close(&mut self, turn: &mut ShareTurn<'_>) -> bool {
-        std::mem::replace(&mut self.is_closing, true)
-            && self.sessions.values().all(|session| {
-                let is_useless = |request: &SessionRequest| {
+        let was_closing = std::mem::replace(&mut self.is_closing, true);
+        if !was_closing {
+            return false;
+        }
+
+        self.sessions.values().all(|session| {
+            let is_done = match &session.in_flight {
+                Some(request) => {
                     request.acknowledgements.is_empty() && turn.now >= request.overdue_at
-                };
-                session.queue.is_empty()
-                    && session.in_flight.as_ref().map_or(!session.is_open(), is_useless)
-            })
+                }
+                None => !session.is_open(),
+            };
+            is_done && session.queue.is_empty()
+        })
     }
 }
 
@@ -509,10 +556,9 @@ impl<'a> FetchDemand<'a> {
 
     fn count_session(&mut self, session: &ShareSession, now: Instant) {
         self.brokers += u32::from(session.has_partitions());
-        if session
-            .in_flight
-            .as_ref()
-            .is_some_and(|request| request.changes.is_some() && now < request.overdue_at)
+        if let Some(request) = &session.in_flight
+            && request.changes.is_some()
+            && now < request.overdue_at
         {
             self.count_fetch();
         }
@@ -522,6 +568,7 @@ impl<'a> FetchDemand<'a> {
         self.expected += self.config.consumer.max_poll_records;
     }
 
+    /// Whether the consumer may lock this many records ahead of the application's polls.
     fn may_hold(&self, records: i64) -> bool {
         self.config.acquire_mode == AcquireMode::BatchOptimized
             && self.pace.handles_within(records, self.lock_timeout / 3)
@@ -537,6 +584,7 @@ impl<'a> FetchDemand<'a> {
         if !is_possible || !has_room || self.unread_from.contains(&session.lane.id) {
             return None;
         }
+
         let awaits_acknowledgements =
             (self.has_detached || !pace.is_waiting) && session.has_records_out();
         // One fetch ahead per poll: an application that stops polling must not lock more and more
@@ -547,18 +595,22 @@ impl<'a> FetchDemand<'a> {
         if !pace.is_waiting && !may_fetch_ahead {
             return None;
         }
+
         // We measure each lock's deadline from the time of the request, so the wait must be a small
         // fraction of the lock duration.
         let wait = consumer.fetch_max_wait.min(self.lock_timeout / 10);
         // A wait that delays acknowledgements or other brokers begins short, and grows while there
         // are no records.
         let growing = (now - pace.progressed_at).max(WAIT_MIN);
+
         let takes_turns =
             self.brokers > 1 && !self.may_hold(consumer.max_poll_records * i64::from(self.brokers));
-        Some(match (takes_turns, awaits_acknowledgements) {
-            (true, _) => (wait / self.brokers).min(growing),
-            (false, true) => wait.min(growing),
-            (false, false) => wait,
-        })
+        if takes_turns {
+            Some((wait / self.brokers).min(growing))
+        } else if awaits_acknowledgements {
+            Some(wait.min(growing))
+        } else {
+            Some(wait)
+        }
     }
 }

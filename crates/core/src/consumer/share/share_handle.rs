@@ -33,6 +33,7 @@ impl ShareEngine {
         let mut config = config.clone();
         config.consumer.client.allow_auto_create_topics.get_or_insert(false);
         let config = Arc::new(config);
+
         let buffer = Arc::default();
         let member_id = Uuid(SmallRng::seed_from_u64(seed).random()).to_string();
         let state = ShareState {
@@ -42,6 +43,7 @@ impl ShareEngine {
             assignment: BTreeSet::new(),
             changed: BTreeSet::new(),
         };
+
         let common = &config.consumer.client;
         let (engine, client) =
             Self::without_managers(common, MetadataTopics::Wanted, state, seed, now);
@@ -52,6 +54,7 @@ impl ShareEngine {
         ] {
             client.metrics().lock().describe_client(name, value);
         }
+
         let engine = engine
             .with(ShareFetcher::new())
             .with(ShareMembership::new(&config))
@@ -82,8 +85,10 @@ impl ShareHandle {
     }
 
     fn default_acknowledgement(&self) -> Option<AcknowledgeType> {
-        (self.config.acknowledgement_mode == AcknowledgementMode::Implicit)
-            .then_some(AcknowledgeType::Accept)
+        match self.config.acknowledgement_mode {
+            AcknowledgementMode::Implicit => Some(AcknowledgeType::Accept),
+            AcknowledgementMode::Explicit => None,
+        }
     }
 
     /// Replaces the subscription. The next poll joins the group. Without topics, the member leaves
@@ -106,6 +111,7 @@ impl ShareHandle {
         if buffer.topics.is_empty() {
             return Err(errors::not_subscribed());
         }
+
         buffer.flush(self.default_acknowledgement());
         // Forget the records whose lock is lost. In explicit mode, every later poll would otherwise
         // fail if the application had dropped one of them without acknowledging it.
@@ -115,6 +121,7 @@ impl ShareHandle {
         if let Some(open) = buffer.polled.first() {
             return Err(errors::unacknowledged(open.partition(), open.record.offset));
         }
+
         buffer.phase = buffer.phase.max(SharePhase::Active);
         buffer.pace.begin_poll(now);
         Ok(())
@@ -130,11 +137,13 @@ impl ShareHandle {
         let mut buffer = self.buffer.lock();
         buffer.pace.is_waiting = false;
         buffer.pace.polled_at = now;
+
         let mut records = Vec::new();
         let outcome = loop {
             if buffer.phase >= SharePhase::Closing {
                 break Poll::Ready(None);
             }
+
             if records.is_empty() {
                 if let Some(error) = buffer.errors.pop_front() {
                     break Poll::Ready(Some(Err(error)));
@@ -148,16 +157,19 @@ impl ShareHandle {
                 }
                 records = buffer.take_returning(max_records);
             }
+
             if records.is_empty() {
                 buffer.phase = SharePhase::Active;
                 buffer.pace.is_waiting = true;
                 buffer.waker = Some(cx.waker().clone());
                 break Poll::Pending;
             }
+
             buffer.pace.note_delivery(records.len(), now);
             buffer.polled.extend_from_slice(&records);
             break Poll::Ready(Some(Ok(records)));
         };
+
         drop(buffer);
         self.client.signal().notify();
         outcome
@@ -170,23 +182,28 @@ impl ShareHandle {
         let mut rests = Vec::<AcquiredBatches>::new();
         let mut budget = self.config.consumer.broker_limit();
         let mut size = 0;
+
         for batches in unread {
             size += batches.bytes.len();
             let decoded = batches.decode(self.config.consumer.check_crcs, budget);
             budget = budget.saturating_sub(decoded.inflated);
             records.extend(LockedRecord::all_of(decoded.records));
             rests.extend(decoded.rest);
+
             let mut buffer = self.buffer.lock();
-            decoded
-                .acknowledgements
-                .into_iter()
-                .for_each(|skipped| buffer.acknowledgements.push(skipped));
-            decoded.errors.into_iter().for_each(|error| buffer.report(error));
+            for skipped in decoded.acknowledgements {
+                buffer.acknowledgements.push(skipped);
+            }
+            for error in decoded.errors {
+                buffer.report(error);
+            }
         }
+
         for rest in rests.into_iter().rev() {
             size -= rest.bytes.len();
             self.buffer.lock().unread.push_front(rest);
         }
+
         self.client
             .metrics()
             .at(now)
@@ -198,7 +215,10 @@ impl ShareHandle {
 
     /// Ends a poll, including a failed or cancelled one.
     pub fn end_poll(&self, now: Instant) {
-        self.change(|buffer| (buffer.pace.is_waiting, buffer.pace.polled_at) = (false, now));
+        self.change(|buffer| {
+            buffer.pace.is_waiting = false;
+            buffer.pace.polled_at = now;
+        });
     }
 
     /// Acknowledges a record. Has no effect after its final acknowledgement was queued.
@@ -209,8 +229,9 @@ impl ShareHandle {
             (RecordStage::Polled(_), _) => lock.stage = RecordStage::Polled(Some(kind)),
             (RecordStage::Acknowledged, _) | (RecordStage::Returning, AcknowledgeType::Renew) => {}
             (stage, _) => {
-                buffer.detached -=
-                    usize::from(stage == RecordStage::Detached && kind != AcknowledgeType::Renew);
+                if stage == RecordStage::Detached && kind != AcknowledgeType::Renew {
+                    buffer.detached -= 1;
+                }
                 buffer.acknowledgements.push_record(record, &mut lock, kind);
                 drop((lock, buffer));
                 self.client.signal().notify();
@@ -228,11 +249,13 @@ impl ShareHandle {
             RecordStage::Polled(None | Some(AcknowledgeType::Renew)) | RecordStage::Returning
         );
         let wants_renewal = lock.stage == RecordStage::Polled(Some(AcknowledgeType::Renew));
+
         if is_open {
             lock.stage = RecordStage::Detached;
             buffer.detached += 1;
         }
         drop((lock, buffer));
+
         if wants_renewal {
             self.acknowledge(record, AcknowledgeType::Renew);
         }
@@ -274,6 +297,7 @@ impl ShareHandle {
         if buffer.phase == SharePhase::Ended {
             buffer.acknowledgements.fail_all();
         }
+
         if buffer.acknowledgements.is_committing() {
             buffer.waker = Some(cx.waker().clone());
             return Poll::Pending;

@@ -81,11 +81,13 @@ impl ShareMembership {
         if let Some(leaving) = self.leaving.take() {
             turn.client.cancel(leaving);
         }
+
         tracing::info!(
             group = turn.state.config.group_id,
             "joining the share group; a new group reads only new records, unless \
              `share.auto.offset.reset` in the settings of the group says otherwise"
         );
+
         self.epoch = Some(JOINING);
         self.heartbeat_at = turn.now;
         self.interval = FIRST_INTERVAL;
@@ -100,28 +102,35 @@ impl ShareMembership {
             may_be_member |= turn.client.asked_node(heartbeat).is_some();
             turn.client.cancel(heartbeat);
         }
+
         if may_be_member {
             let request =
                 UnsentRequest::new(request(LEAVING, turn.state), turn.now + LEAVE_TIMEOUT);
             let request = UnsentRequest { retries_lost: true, ..request };
             self.leaving = Some(turn.client.submit(self.coordinator.clone(), request, turn.now));
         }
+
         assign(BTreeSet::new(), turn);
     }
 
     /// Sends a heartbeat if one is due. Returns when the next one is due.
     fn send_heartbeat(&mut self, turn: &mut ShareTurn<'_>) -> Instant {
-        let (Some(epoch), None) = (self.epoch, self.heartbeat) else { return Instant::FAR_FUTURE };
+        let Some(epoch) = self.epoch else { return Instant::FAR_FUTURE };
+        if self.heartbeat.is_some() {
+            return Instant::FAR_FUTURE;
+        }
         let due_at = self.heartbeat_at.max(self.retry.next_at);
         if turn.now < due_at {
             return due_at;
         }
+
         for topic in self.topics.iter() {
             match turn.client.metadata.cluster().topic(topic) {
                 Some(known) => known.touch(turn.now),
                 None => turn.client.metadata.add_topic(topic, turn.now),
             }
         }
+
         let config = &turn.state.config.consumer;
         // Always include the topics, so that every response carries the whole assignment and a lost
         // response does no harm.
@@ -152,9 +161,13 @@ impl ShareMembership {
                 if let Some(assignment) = response.assignment {
                     let topics = assignment.topic_partitions.iter();
                     let keys = topics.flat_map(|topic| {
-                        topic.partitions.iter().map(|index| (topic.topic_id, *index))
+                        topic
+                            .partitions
+                            .iter()
+                            .map(|&index| PartitionKey { topic_id: topic.topic_id, index })
                     });
-                    if assign(keys.collect(), turn) {
+                    let is_new = assign(keys.collect(), turn);
+                    if is_new {
                         turn.client
                             .network
                             .metrics()
@@ -163,6 +176,7 @@ impl ShareMembership {
                             .record(SensorId::Rebalances, 0.0);
                     }
                 }
+
                 self.report_empty_assignment(turn);
             }
             code @ (ErrorCode::FENCED_MEMBER_EPOCH
@@ -240,12 +254,15 @@ impl ShareMembership {
     /// error.
     fn report_topic_errors(&mut self, turn: &ShareTurn<'_>) {
         let metadata = &turn.client.metadata;
-        if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
+        let version = metadata.version();
+        if std::mem::replace(&mut self.metadata_version, version) == version {
             return;
         }
+
         if let Some(error) = self.topic_ids.check(metadata) {
             turn.state.publish(|buffer| buffer.report(error));
         }
+
         self.topics.iter().for_each(|topic| self.missing_topics.check(topic, metadata));
         let missing = self
             .missing_topics
@@ -291,20 +308,24 @@ impl RequestManager<ShareState> for ShareMembership {
             buffer.enter(SharePhase::Idle);
             turn.poll_again = true;
         }
+
         if self.topics != buffer.topics {
             self.topics = Arc::clone(&buffer.topics);
             self.heartbeat_at = turn.now;
             self.interval = FIRST_INTERVAL;
         }
+
         let phase = buffer.phase;
         let must_leave = std::mem::take(&mut buffer.must_leave);
         drop(buffer);
-        if phase == SharePhase::Idle || must_leave && phase == SharePhase::Active {
+
+        if phase == SharePhase::Idle || (must_leave && phase == SharePhase::Active) {
             self.leave(turn);
         }
         if phase != SharePhase::Active {
             return Instant::FAR_FUTURE;
         }
+
         if self.epoch.is_none() {
             self.join(turn);
         }
@@ -329,7 +350,7 @@ impl RequestManager<ShareState> for ShareMembership {
                     self.refuse(ErrorCode::UNSUPPORTED_VERSION, Some(&failure.to_string()), turn);
                 }
                 Err(failure) => {
-                    self.fail(errors::join_failed(&turn.state.config.group_id, failure), turn)
+                    self.fail(errors::join_failed(&turn.state.config.group_id, failure), turn);
                 }
             }
         }

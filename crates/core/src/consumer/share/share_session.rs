@@ -104,7 +104,9 @@ impl ShareSession {
 
     pub(super) fn set_wanted(&mut self, key: PartitionKey, is_wanted: bool) {
         let is_changed = if is_wanted { self.wanted.insert(key) } else { self.wanted.remove(&key) };
-        self.changes.extend(is_changed.then_some(key));
+        if is_changed {
+            self.changes.insert(key);
+        }
     }
 
     /// Returns the source for new locks of a partition.
@@ -125,19 +127,18 @@ impl ShareSession {
     /// Marks locks as lost. `loss_of` returns the reason, if the locks of a source are affected.
     pub(super) fn lose_locks(&mut self, loss_of: impl Fn(&LockSource) -> Option<Error>) {
         self.sources.retain(|_, source| {
-            source.upgrade().is_some_and(|source| {
-                if let Some(error) = loss_of(&source) {
-                    source.loss.get_or_init(|| error);
-                }
-                source.loss.get().is_none()
-            })
+            let Some(source) = source.upgrade() else { return false };
+            if let Some(error) = loss_of(&source) {
+                source.loss.get_or_init(|| error);
+            }
+            source.loss.get().is_none()
         });
     }
 
     /// Marks the locks of partitions with another leader as lost. A new leader knows no locks.
     pub(super) fn check_leaders(&mut self, cluster: &Cluster) {
         self.lose_locks(|source| {
-            let leader = cluster.leader(&source.partition.topic, source.key.1)?;
+            let leader = cluster.leader(&source.partition.topic, source.key.index)?;
             (leader.id != source.node).then(|| Error::from_code(ErrorCode::NOT_LEADER_OR_FOLLOWER))
         });
     }
@@ -160,7 +161,9 @@ impl ShareSession {
         if now < self.acknowledge_retry.next_at {
             return Vec::new();
         }
+
         let is_renewal = self.queue.first().is_some_and(Acknowledgement::is_renewal);
+        // The last offset of each range that is taken so far, by partition and first offset.
         let mut taken = BTreeMap::new();
         let fits = |next: &&Acknowledgement| {
             let key = next.source.key;
@@ -169,6 +172,7 @@ impl ShareSession {
             taken.insert((key, next.first), next.last);
             is_apart && next.is_renewal() == is_renewal
         };
+
         let count = self.queue.iter().take_while(fits).count();
         self.queue.drain(..count).collect()
     }
@@ -187,8 +191,10 @@ impl ShareSession {
         max_wait: Duration,
         turn: &mut ShareTurn<'_>,
     ) {
+        // A new session must name all partitions, and an open one only the changes.
         let changes = std::mem::take(&mut self.changes);
         let changes = if self.is_open() { changes } else { self.wanted.clone() };
+
         let mut named =
             batches_of(&acknowledgements, |first_offset, last_offset, acknowledge_types| {
                 fetch::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
@@ -201,6 +207,7 @@ impl ShareSession {
         });
         let forgotten =
             by_topic_id(changes.difference(&self.wanted).map(|key| (*key, ())), |index, ()| index);
+
         let config = &turn.state.config;
         let max_records = i32::try_from(config.consumer.max_poll_records).unwrap_or(i32::MAX);
         let is_limited = config.acquire_mode == AcquireMode::RecordLimit;
@@ -222,6 +229,7 @@ impl ShareSession {
                 .map(|(topic_id, partitions)| fetch::ForgottenTopic { topic_id, partitions })
                 .collect(),
         };
+
         let request =
             Versioned::new(request).at_least(if is_limited { VERSION_WITH_MODES } else { 0 });
         let request =
@@ -247,6 +255,7 @@ impl ShareSession {
         let topics = by_topic_id(batches, |partition_index, acknowledgement_batches| {
             acknowledge::AcknowledgePartition { partition_index, acknowledgement_batches }
         });
+
         let is_renew_ack = acknowledgements.iter().any(Acknowledgement::is_renewal);
         let request = ShareAcknowledgeRequest {
             group_id: Some(turn.state.config.group_id.clone()),
@@ -260,6 +269,7 @@ impl ShareSession {
                 })
                 .collect(),
         };
+
         let request =
             Versioned::new(request).at_least(if is_renew_ack { VERSION_WITH_MODES } else { 0 });
         let request =
@@ -286,6 +296,7 @@ impl ShareSession {
             self.queue.splice(..0, acknowledgements);
             return self.changes.extend(changes.into_iter().flatten());
         };
+
         let count = acknowledgements.iter().map(Acknowledgement::offset_count).sum();
         turn.client.network.metrics().lock().client().record(SensorId::AcknowledgementsSent, count);
         self.in_flight = Some(SessionRequest {
@@ -311,13 +322,11 @@ fn batches_of<B>(
 ) -> BTreeMap<PartitionKey, Vec<B>> {
     let mut sorted: Vec<&Acknowledgement> = acknowledgements.iter().collect();
     sorted.sort_by_key(|one| one.first);
+
     let mut batches = BTreeMap::<_, Vec<B>>::new();
     for one in sorted {
-        batches.entry(one.source.key).or_default().push(batch(
-            one.first,
-            one.last,
-            vec![one.kind as i8],
-        ));
+        let entry = batch(one.first, one.last, vec![one.kind as i8]);
+        batches.entry(one.source.key).or_default().push(entry);
     }
     batches
 }
@@ -327,7 +336,7 @@ fn by_topic_id<T, P>(
     partition: impl Fn(i32, T) -> P,
 ) -> impl Iterator<Item = (Uuid, Vec<P>)> {
     let mut topics = BTreeMap::<_, Vec<P>>::new();
-    for ((topic_id, index), entry) in entries {
+    for (PartitionKey { topic_id, index }, entry) in entries {
         topics.entry(topic_id).or_default().push(partition(index, entry));
     }
     topics.into_iter()
@@ -348,11 +357,11 @@ pub(super) struct ShareResponse {
 impl From<ShareFetchResponse> for ShareResponse {
     fn from(response: ShareFetchResponse) -> Self {
         let partitions = response.responses.into_iter().flat_map(|topic| {
-            topic
-                .partitions
-                .into_iter()
-                .map(move |data| ((topic.topic_id, data.partition_index), data))
+            topic.partitions.into_iter().map(move |data| {
+                (PartitionKey { topic_id: topic.topic_id, index: data.partition_index }, data)
+            })
         });
+
         let endpoints = response.node_endpoints.into_iter();
         Self {
             error_code: response.error_code,
@@ -378,9 +387,11 @@ impl From<ShareAcknowledgeResponse> for ShareResponse {
                     current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
                     ..Default::default()
                 };
-                partitions.insert((topic.topic_id, data.partition_index), converted);
+                let key = PartitionKey { topic_id: topic.topic_id, index: data.partition_index };
+                partitions.insert(key, converted);
             }
         }
+
         let endpoints = response.node_endpoints.into_iter();
         Self {
             error_code: response.error_code,
