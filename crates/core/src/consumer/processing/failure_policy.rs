@@ -1,4 +1,5 @@
-//! [`FailurePolicy`]: decides whether a failed record is retried, becomes a dead letter, or ends the run.
+//! [`FailurePolicy`]: decides whether a failed record is retried, becomes a dead letter, or ends
+//! the run.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -183,27 +184,7 @@ impl FailurePolicy {
         let attempts = history.attempts;
         let has_attempts_left = attempts < self.rules.attempts || self.rules.attempts == u32::MAX;
         if origin == FailureOrigin::Unknown && has_attempts_left {
-            let pause = self.rules.backoff.after(attempts - 1, &mut self.rng);
-            tracing::info!(%partition, offset, attempts, %error, "a handler failed: retrying in {pause:?}");
-
-            let cause = format_args!("attempt {attempts} at offset {offset} failed: {error}");
-            self.warnings.note_failing(
-                Activity::Handle,
-                partition,
-                cause,
-                history.failing_since(now),
-                now,
-            );
-            let reason =
-                format!("attempt {attempts} for offset {offset} of {partition} failed: {error}");
-            self.show_incident(
-                history,
-                ProcessorState::WaitingForDependency,
-                reason,
-                WARNING_DELAY,
-                now,
-            );
-            return FailureStep::RetryAt(now + pause);
+            return self.schedule_retry(history, (partition, offset), error, now);
         }
 
         let reason = match &self.rules.dead_letter_topic {
@@ -214,7 +195,14 @@ impl FailurePolicy {
             // A pattern can match the dead-letter topic. The record would then circle forever.
             Some(topic) if *topic == partition.topic => "it is already in the dead-letter topic",
             Some(topic) => {
-                tracing::warn!(%partition, offset, attempts, %error, "sending a record to the dead-letter topic {topic}");
+                tracing::warn!(
+                    %partition,
+                    offset,
+                    attempts,
+                    %error,
+                    "sending a record to the dead-letter topic {topic}"
+                );
+
                 self.limit.note_dead_letter();
                 history.incident = None;
                 history.dead_letter = Some(Box::new(PendingDeadLetter {
@@ -225,11 +213,42 @@ impl FailurePolicy {
                 return FailureStep::RetryAt(now);
             }
         };
+
         let text = format!(
             "the record at offset {offset} of {partition} failed on attempt {attempts}, and \
              {reason}: {error}"
         );
         FailureStep::GiveUp(Error::other(text).at(partition).at_offset(offset))
+    }
+
+    /// Chooses the pause before the next attempt of a record, and reports the failed one.
+    fn schedule_retry(
+        &mut self,
+        history: &mut FailureHistory,
+        (partition, offset): (&TopicPartition, i64),
+        error: &dyn Display,
+        now: Instant,
+    ) -> FailureStep {
+        let attempts = history.attempts;
+        let pause = self.rules.backoff.after(attempts - 1, &mut self.rng);
+        tracing::info!(
+            %partition,
+            offset,
+            attempts,
+            %error,
+            "a handler failed: retrying in {pause:?}"
+        );
+
+        let cause = format_args!("attempt {attempts} at offset {offset} failed: {error}");
+        let since = history.failing_since(now);
+        self.warnings.note_failing(Activity::Handle, partition, cause, since, now);
+
+        let reason =
+            format!("attempt {attempts} for offset {offset} of {partition} failed: {error}");
+        let state = ProcessorState::WaitingForDependency;
+        self.show_incident(history, state, reason, WARNING_DELAY, now);
+
+        FailureStep::RetryAt(now + pause)
     }
 
     /// Notes a failure that [is an outage](Self::is_outage), and returns the time of the retry.
@@ -355,6 +374,7 @@ impl FailurePolicy {
 
         let cause = format_args!("the record at offset {offset} waits: {error}");
         self.warnings.note_failing(Activity::DeadLetter, partition, cause, pending.created_at, now);
+
         let reason = format!("{context}: {error}");
         self.show_incident(
             history,

@@ -1,4 +1,5 @@
-//! [`ReaderSet`]: decides when the partitions of a run are committed and given up, and when the run ends.
+//! [`ReaderSet`]: decides when the partitions of a run are committed and given up, and when the run
+//! ends.
 
 use std::time::Duration;
 
@@ -33,8 +34,10 @@ pub struct CommitRules {
 
 impl CommitRules {
     fn next_commit_at(self, now: Instant) -> Instant {
-        self.commit_interval
-            .map_or(Instant::FAR_FUTURE, |interval| now + interval.max(COMMIT_INTERVAL_MIN))
+        match self.commit_interval {
+            Some(interval) => now + interval.max(COMMIT_INTERVAL_MIN),
+            None => Instant::FAR_FUTURE,
+        }
     }
 }
 
@@ -169,9 +172,8 @@ impl<W> ReaderSet<W> {
             }
             ReaderEvent::Committed(result) => {
                 self.is_commit_in_flight = false;
-                if result
-                    .as_ref()
-                    .is_err_and(|error| CommitFailure::of(error) == CommitFailure::Permanent)
+                if let Err(error) = &result
+                    && CommitFailure::of(error) == CommitFailure::Permanent
                 {
                     self.stop(result, now);
                 }
@@ -185,13 +187,14 @@ impl<W> ReaderSet<W> {
         let Some(reader) = self.get_mut(id) else { return };
         let ReaderPhase::Committing { deadline, .. } = reader.phase else { return };
         reader.phase = ReaderPhase::Done;
+
         let Err(error) = result else { return };
         match CommitFailure::of(&error) {
             CommitFailure::Temporary => {
                 reader.phase = ReaderPhase::Committing { send_at: now + COMMIT_BACKOFF, deadline };
             }
             CommitFailure::PartitionGone => {
-                tracing::warn!(%error, "the last commit of a partition failed")
+                tracing::warn!(%error, "the last commit of a partition failed");
             }
             CommitFailure::Permanent => self.stop(Err(error), now),
         }
@@ -222,6 +225,7 @@ impl<W> ReaderSet<W> {
             (Some(Err(_)), Ok(())) => {}
             (_, result) => self.ending = Some(result),
         }
+
         for reader in self.readers.iter_mut().flatten().filter(|reader| reader.is_reading()) {
             reader.phase = ReaderPhase::Draining { deadline: now + self.rules.drain_timeout };
         }
@@ -262,15 +266,18 @@ impl<W> ReaderSet<W> {
                 }
                 _ => {}
             }
-            if self.readers[id.0]
-                .take_if(|reader| reader.phase == ReaderPhase::Done && reader.is_revoked)
-                .is_some()
-            {
+
+            let is_finished = |reader: &mut ReaderState<W>| {
+                reader.phase == ReaderPhase::Done && reader.is_revoked
+            };
+            if self.readers[id.0].take_if(is_finished).is_some() {
                 run(ReaderAction::Release(id));
             }
         }
+
         if now >= self.next_commit_at() {
-            (self.is_commit_in_flight, self.commit_due_at) = (true, self.rules.next_commit_at(now));
+            self.is_commit_in_flight = true;
+            self.commit_due_at = self.rules.next_commit_at(now);
             run(ReaderAction::Commit);
         }
     }
@@ -296,7 +303,9 @@ impl<W> ReaderSet<W> {
 
     /// Returns the result of the run when all partitions are committed or given up.
     pub fn result(&self) -> Option<Result<()>> {
-        self.ending.clone().filter(|_| self.iter().all(|reader| reader.phase == ReaderPhase::Done))
+        let result = self.ending.as_ref()?;
+        let is_done = self.iter().all(|reader| reader.phase == ReaderPhase::Done);
+        if is_done { Some(result.clone()) } else { None }
     }
 }
 

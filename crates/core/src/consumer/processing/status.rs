@@ -1,4 +1,5 @@
-//! [`ProcessorState`]: what a probe is told about a processor, and the [`Incident`]s that decide it.
+//! [`ProcessorState`]: what a probe is told about a processor, and the [`Incident`]s that decide
+//! it.
 
 use std::fmt;
 use std::time::Duration;

@@ -62,6 +62,7 @@ impl fmt::Display for CallRecords<'_> {
             if index == NAMED_PARTITIONS_MAX {
                 return write!(f, " and {} more partitions", self.0.len() - index);
             }
+
             if index > 0 {
                 f.write_str(", ")?;
             }
@@ -289,6 +290,7 @@ impl ProcessorWatch {
             if index >= watched.calls.len() {
                 watched.calls.resize_with(index + 1, WatchedCall::default);
             }
+
             let call = &mut watched.calls[index];
             let mut reused = std::mem::take(&mut call.records);
             reused.clear();
@@ -437,9 +439,11 @@ impl WatchState {
         if now < self.next_warnings.slow_call_at {
             return None;
         }
+
         let slow_calls =
             || watched.running_calls().filter(|call| now >= call.started_at + slow_after);
         let oldest = slow_calls().min_by_key(|call| call.started_at)?;
+
         self.next_warnings.slow_call_at = now + WARNING_INTERVAL;
         Some(match slow_calls().count() {
             1 => format!("a handler takes long: {}", oldest.describe(now)),
@@ -452,6 +456,7 @@ impl WatchState {
             self.working_since = None;
             return report;
         }
+
         let since = *self.working_since.get_or_insert(now);
         StatusReport {
             state: ProcessorState::Working,
@@ -473,6 +478,7 @@ impl WatchState {
                 });
             }
         };
+
         if watched.is_stalled(now) {
             let reason = watched.describe_stall(now);
             return Some(StatusReport {
@@ -494,6 +500,7 @@ impl WatchState {
                 reason: call.describe(now),
                 since: call.started_at,
             });
+
         let of_incident = self
             .incidents
             .iter()
@@ -512,6 +519,7 @@ impl WatchState {
             reason: reason.to_owned(),
             since,
         };
+
         match (self.membership, self.unanswered_since) {
             (Membership::NeverJoined, _) => {
                 Some(starting("the consumer has not joined its group yet"))

@@ -43,6 +43,7 @@ impl WorkCounts {
         use MetricKind::{Counter, Gauge};
         let waiting = self.unfinished - self.in_work;
         let oldest_age = self.oldest_admitted_at.map_or(0.0, |at| (now - at).as_secs_f64() * 1e3);
+
         #[rustfmt::skip]
         let rows = [
             ("records-in-progress", Gauge, self.in_work as f64, "Records whose handlers are running."),
@@ -55,6 +56,7 @@ impl WorkCounts {
             ("retries-total", Counter, self.retries as f64, "Calls of a handler after a failure."),
             ("dead-letters-total", Counter, self.dead_letters as f64, "Acknowledged dead letters."),
         ];
+
         metrics.extend(rows.map(|(name, kind, value, help)| Metric {
             group: "consumer-processor-metrics",
             name: name.into(),

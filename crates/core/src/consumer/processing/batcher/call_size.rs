@@ -1,4 +1,5 @@
-//! [`CallSize`]: limits the records in a call while a dependency fails, because the batch may be too large for it.
+//! [`CallSize`]: limits the records in a call while a dependency fails, because the batch may be
+//! too large for it.
 //!
 //! A database that cancels a statement after a time looks like one that is down. A sink that gets
 //! 50 records at a time in daily traffic then stores nothing of a backlog, because each batch of
@@ -57,6 +58,7 @@ impl CallSize {
         if len < self.limit || self.limit == self.max_records {
             return;
         }
+
         self.successes += 1;
         if self.successes >= self.patience {
             self.proven = Some(self.limit);

@@ -1,4 +1,5 @@
-//! [`Batcher`]: decides which records a batch handler gets, and which positions may be committed afterwards.
+//! [`Batcher`]: decides which records a batch handler gets, and which positions may be committed
+//! afterwards.
 //!
 //! All unfinished records form one queue, in the order in which the polls have returned them. These
 //! rules hold:
@@ -80,9 +81,17 @@ pub struct BatchCall<Record> {
     /// reference.
     records: Arc<Vec<Record>>,
     ranges: Vec<OffsetRange>,
-    dead_letter: Option<(u32, String)>,
+    dead_letter: Option<DeadLetterCause>,
     /// Whether the limit on the size has cut these records from the front of a larger batch.
     is_shortened: bool,
+}
+
+/// Why a record becomes a dead letter.
+#[derive(Debug)]
+struct DeadLetterCause {
+    attempts: u32,
+    /// The handler's last error.
+    message: String,
 }
 
 impl<Record> BatchCall<Record> {
@@ -99,7 +108,7 @@ impl<Record> BatchCall<Record> {
     /// Returns the record, its number of attempts and the handler's last error, if the caller must
     /// write a dead letter.
     pub fn dead_letter(&self) -> Option<(&Record, u32, &str)> {
-        let (attempts, message) = self.dead_letter.as_ref()?;
+        let DeadLetterCause { attempts, message } = self.dead_letter.as_ref()?;
         Some((self.records.first()?, *attempts, message))
     }
 }
@@ -204,6 +213,7 @@ impl<P: PolledRecords> Batcher<P> {
         let Some(state) = self.readers.get_mut(reader) else {
             return bug!("{reader:?} was polled after its release");
         };
+
         let offsets = polled.offsets();
         match state.work.polled_until.replace(offsets.end) {
             None => self.readers.note_first_poll(now),
@@ -212,6 +222,7 @@ impl<P: PolledRecords> Batcher<P> {
             }
             Some(_) => {}
         }
+
         self.polled = Some((reader, polled));
         self.fill(now);
     }
@@ -227,6 +238,7 @@ impl<P: PolledRecords> Batcher<P> {
         if !self.is_reading(reader) {
             return;
         }
+
         if self.open.records.capacity() == 0 {
             self.open.records = std::mem::take(&mut self.spare);
         }
@@ -244,6 +256,7 @@ impl<P: PolledRecords> Batcher<P> {
                 None => break Some(Ok(polled.end_position())),
             }
         };
+
         let added = self.open.records.len() - len_before;
         let Some(state) = self.readers.get_mut(reader) else {
             return bug!("{reader:?} was released while it filled a batch");
@@ -253,6 +266,7 @@ impl<P: PolledRecords> Batcher<P> {
         if added > 0 {
             self.open.add_part(reader, added, now);
         }
+
         match end_of_poll {
             None => self.polled = Some((reader, polled)),
             // The drain finishes the records before the error, so the commit shows its offset.
@@ -280,13 +294,18 @@ impl<P: PolledRecords> Batcher<P> {
         let needs_flush = |reader: &ReaderState<QueuedPartition>| {
             !reader.is_reading() && reader.work.unfinished > 0
         };
+        if self.is_calling {
+            return Instant::FAR_FUTURE;
+        }
+
         let due_at = match self.closed.front() {
-            _ if self.is_calling => Instant::FAR_FUTURE,
             Some(batch) => batch.retry_at.unwrap_or(Instant::ORIGIN),
             None if self.open.records.is_empty() => Instant::FAR_FUTURE,
             None if !self.has_room() || self.readers.iter().any(needs_flush) => Instant::ORIGIN,
             None => self.open.opened_at + self.limits.max_wait,
         };
+
+        // The circuit breaker limits only the calls of the handler.
         let is_dead_letter =
             self.closed.front().is_some_and(|batch| batch.failures.dead_letter().is_some());
         if is_dead_letter { due_at } else { due_at.max(self.policy.breaker.next_call_at()) }
@@ -297,6 +316,7 @@ impl<P: PolledRecords> Batcher<P> {
         if now < self.next_call_at() {
             return None;
         }
+
         if self.closed.is_empty() {
             self.closed.push_back(std::mem::replace(&mut self.open, PendingBatch::new()));
         }
@@ -304,13 +324,16 @@ impl<P: PolledRecords> Batcher<P> {
         let ranges = self.ranges_of_front();
 
         let batch = self.closed.front_mut()?;
-        let dead_letter =
-            batch.failures.dead_letter().map(|(attempts, message)| (attempts, message.to_owned()));
+        let dead_letter = batch
+            .failures
+            .dead_letter()
+            .map(|(attempts, message)| DeadLetterCause { attempts, message: message.to_owned() });
         if dead_letter.is_none() {
             self.policy.note_call(&mut batch.failures, now);
             self.totals.retries += u64::from(batch.retry_at.is_some());
             self.totals.in_work = batch.records.len();
         }
+
         self.is_calling = true;
         let records = Arc::new(std::mem::take(&mut batch.records));
         Some(BatchCall { records, ranges, dead_letter, is_shortened })
@@ -326,6 +349,7 @@ impl<P: PolledRecords> Batcher<P> {
         if index == 0 || index >= batch.records.len() {
             return false;
         }
+
         let rest = batch.split_off(index);
         self.closed.insert(1, rest);
         true
@@ -355,6 +379,7 @@ impl<P: PolledRecords> Batcher<P> {
             }
             start += part.len;
         }
+
         ranges.into_values().collect()
     }
 
@@ -368,6 +393,7 @@ impl<P: PolledRecords> Batcher<P> {
         let Some(batch) = self.closed.front_mut() else {
             return bug!("a call has ended without a batch");
         };
+
         let Some(first) = call.ranges.first() else { return bug!("a call had no records") };
         batch.records = Arc::unwrap_or_clone(call.records);
         let len = batch.records.len();
@@ -398,11 +424,8 @@ impl<P: PolledRecords> Batcher<P> {
             let retry_at =
                 self.policy.note_outage(&mut batch.failures, &call.ranges, origin, &error, now);
             batch.retry_at = Some(retry_at);
-            self.shorten_calls(
-                len,
-                is_timeout || origin == FailureOrigin::Stall,
-                call.is_shortened,
-            );
+            let is_timeout = is_timeout || origin == FailureOrigin::Stall;
+            self.shorten_calls(len, is_timeout, call.is_shortened);
         } else if len > 1 && origin != FailureOrigin::EndedProducer {
             tracing::info!(%error, "a handler failed: splitting its batch of {len} records");
             self.policy.note_blame(&mut batch.failures, &error, now);
@@ -452,6 +475,7 @@ impl<P: PolledRecords> Batcher<P> {
         let Some(batch) = self.closed.front_mut() else {
             return bug!("a call has failed without a batch");
         };
+
         match step {
             FailureStep::RetryAt(at) => batch.retry_at = Some(at),
             // The other partitions are still flushed, as in any shutdown.
@@ -467,6 +491,7 @@ impl<P: PolledRecords> Batcher<P> {
         let Some(mut batch) = self.closed.pop_front() else {
             return bug!("a call has finished no batch");
         };
+
         if batch.failures.dead_letter().is_some() {
             self.totals.dead_letters += 1;
         } else {
@@ -475,15 +500,18 @@ impl<P: PolledRecords> Batcher<P> {
             self.policy.breaker.note_success();
             self.call_size.note_success(batch.records.len());
         }
+
         for part in batch.parts {
             let Some(reader) = self.readers.get_mut(part.reader) else {
                 bug!("{:?} was released before its records were finished", part.reader);
                 continue;
             };
             reader.work.unfinished -= part.len;
-            self.actions
-                .extend(part.position.map(|position| BatchAction::Store(part.reader, position)));
+            if let Some(position) = part.position {
+                self.actions.push_back(BatchAction::Store(part.reader, position));
+            }
         }
+
         if batch.records.capacity() > self.spare.capacity() {
             batch.records.clear();
             self.spare = batch.records;
@@ -504,30 +532,41 @@ impl<P: PolledRecords> Batcher<P> {
     /// Handles the time that has passed, and the effects of the last events.
     pub fn advance(&mut self, now: Instant) {
         self.fill(now);
+
         for id in self.readers.ids() {
-            let Some(reader) = self.readers.get_mut(id).filter(|reader| !reader.is_reading())
-            else {
+            let Some(reader) = self.readers.get_mut(id) else { continue };
+            if reader.is_reading() {
                 continue;
-            };
+            }
+
             let deadline = reader.drain_deadline();
             let unfinished = reader.work.unfinished;
             if unfinished > 0 {
                 if deadline.is_some_and(|deadline| now < deadline) {
                     continue;
                 }
+
                 // The partition is lost, or its drain has timed out. No other member may begin with
                 // it while our call still has its records.
-                let running = self.closed.front().filter(|_| self.is_calling);
-                if running.is_some_and(|batch| batch.parts.iter().any(|part| part.reader == id)) {
+                if self.is_calling
+                    && let Some(running) = self.closed.front()
+                    && running.parts.iter().any(|part| part.reader == id)
+                {
                     return self.actions.push_back(BatchAction::CancelCall);
                 }
-                tracing::warn!(partition = %reader.partition, "giving up a partition: {unfinished} unfinished records will be redelivered");
+
+                tracing::warn!(
+                    partition = %reader.partition,
+                    "giving up a partition: {unfinished} unfinished records will be redelivered"
+                );
                 self.remove_records(id);
             }
+
             if deadline.is_some() {
                 self.readers.end_drain(id, now);
             }
         }
+
         self.readers.advance(now, |action| self.actions.push_back(BatchAction::Reader(action)));
     }
 

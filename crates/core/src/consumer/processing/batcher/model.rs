@@ -170,11 +170,13 @@ impl Play {
         if !self.batcher.wants_records() || !self.batcher.is_reading(reader) {
             return false;
         }
+
         let partition = self.partitions.get_mut(&reader).unwrap();
         if from < partition.polled_until {
             partition.current_from = self.next_id;
             partition.stored = None;
         }
+
         let mut records = Vec::new();
         for (offset, size) in (from..).zip(sizes) {
             let Some(bytes) = *size else { continue };
@@ -183,6 +185,7 @@ impl Play {
             partition.unfinished.push_back(record);
             records.push(Ok(record));
         }
+
         partition.polled_until = from + i64::try_from(sizes.len()).unwrap();
         let polled =
             TestPoll { offsets: from..partition.polled_until, records: records.into_iter() };
@@ -207,6 +210,7 @@ impl Play {
                 BatchAction::Reader(action) => self.run_reader_action(action),
             }
         }
+
         let mut in_call = self.call.iter().flat_map(|call| call.records().iter());
         assert!(!in_call.any(|record| self.is_gone(record.reader)), "a call was not cancelled");
         let counts = self.batcher.counts();
@@ -228,6 +232,7 @@ impl Play {
         let partition = self.partitions.get_mut(&reader).unwrap();
         assert!(!partition.has_last_commit, "stored after the last commit");
         assert!(offset <= partition.polled_until, "stored an offset that is delivered again");
+
         for record in
             partition.unfinished.iter().filter(|record| record.id >= partition.current_from)
         {
@@ -240,8 +245,10 @@ impl Play {
         let (ReaderAction::CommitLast(reader) | ReaderAction::Release(reader)) = action else {
             return self.batcher.handle_event(ReaderEvent::Committed(Ok(())), self.now);
         };
+
         let mut in_call = self.call.iter().flat_map(|call| call.records().iter());
         assert!(in_call.all(|record| record.reader != reader), "{action:?} during a call");
+
         if let ReaderAction::Release(_) = action {
             let partition = self.partitions.remove(&reader).unwrap();
             assert!(partition.is_lost || partition.has_last_commit, "released without a commit");
@@ -257,11 +264,13 @@ impl Play {
         self.advance();
         let call = self.batcher.next_call(self.now)?;
         assert!(self.call.is_none(), "two calls run");
+
         let records = call.records();
         let bytes: usize = records.iter().rev().skip(1).map(|record| record.bytes).sum();
         assert!(
             (1..=self.limits.max_records).contains(&records.len()) && bytes < self.limits.max_bytes
         );
+
         for reader in BTreeSet::from_iter(records.iter().map(|record| record.reader)) {
             let own = records.iter().filter(|record| record.reader == reader);
             let partition = &self.partitions[&reader];
@@ -278,6 +287,7 @@ impl Play {
                 OffsetRange { partition, first: offsets[0], last: offsets[offsets.len() - 1] };
             assert!(call.ranges().contains(&range), "{:?} for {records:?}", call.ranges());
         }
+
         if let Some((failed, lens)) = self.expected.take()
             && !failed.iter().any(|record| self.is_gone(record.reader))
         {
@@ -286,6 +296,7 @@ impl Play {
                 "{records:?} after {failed:?}"
             );
         }
+
         let (attempts, is_permanent) =
             self.attempts.get(&records[0].id).copied().unwrap_or_default();
         let is_exhausted = is_permanent || attempts >= ATTEMPTS;
@@ -294,6 +305,7 @@ impl Play {
             is_exhausted.then_some(attempts)
         );
         assert!(!is_exhausted || records.len() == 1);
+
         let offsets = records.iter().map(|record| record.offset).collect();
         self.call = Some(call);
         Some(offsets)
@@ -354,6 +366,7 @@ impl Play {
             self.dead_letters_in_a_row +=
                 u32::from(is_exhausted && self.rules.dead_letter_topic.is_some());
         }
+
         let next_len = named.map_or(half, |index| index.max(1));
         Some(next_len..=next_len)
     }
@@ -400,6 +413,7 @@ impl Play {
     fn play_random_event(&mut self, rng: &mut SmallRng, has_endings: bool) {
         let reader = ReaderId(rng.random_range(0..3));
         let Some(partition) = self.partitions.get_mut(&reader) else { return self.assign(reader) };
+
         match rng.random_range(0..100) {
             0..35 => {
                 let jump = if rng.random_ratio(1, 8) { rng.random_range(-8..8) } else { 0 };
@@ -428,6 +442,7 @@ impl Play {
             }
             _ => self.now += Duration::from_millis(rng.random_range(1..90)),
         }
+
         self.advance();
     }
 
@@ -488,8 +503,10 @@ fn play_seed(seed: u64, has_endings: bool) -> Play {
         max_bytes: rng.random_range(1..100),
         max_wait: Duration::from_millis(rng.random_range(0..100)),
     };
+
     let max_dead_letters_in_a_row = [None, Some(1), Some(2)][rng.random_range(0..3)];
     let rules = FailureRules { max_dead_letters_in_a_row, ..rules(!has_endings || rng.random()) };
+
     let mut play = Play::new(limits, rules);
     for _ in 0..rng.random_range(10..150) {
         play.play_random_event(&mut rng, has_endings);
@@ -514,6 +531,7 @@ fn with_backlog(count: usize, max_records: usize, rules: FailureRules) -> Play {
 fn batches_02_generated_events_keep_the_rules_and_each_position_catches_up() {
     for seed in SEEDS {
         let mut play = play_seed(seed, false);
+
         play.run_calls(|_| BatchOutcome::Finished);
         assert_eq!(play.state(), ProcessorState::Working, "seed {seed}");
         for partition in play.partitions.values().filter(|partition| partition.polled_until > 0) {
@@ -530,11 +548,13 @@ fn batches_03_generated_events_keep_the_rules_and_each_shutdown_ends_in_time() {
         play.batcher.handle_event(ReaderEvent::Stop(Ok(())), play.now);
         play.note_stop();
         let stopped_at = play.now;
+
         let mut rng = SmallRng::seed_from_u64(seed);
         play.run_calls(|call| match call.dead_letter() {
             None if rng.random() => failed(FailureOrigin::Dependency),
             _ => BatchOutcome::Finished,
         });
+
         assert!(play.batcher.result().is_some() && play.now <= stopped_at + DRAIN, "seed {seed}");
     }
 }
@@ -603,6 +623,7 @@ fn batches_05_halving_does_not_reset_the_backoff() {
 #[test]
 fn batches_05_calls_have_their_full_size_soon_after_an_outage() {
     let mut play = with_backlog(20_000, 5_000, rules(true));
+
     let mut outcomes = std::iter::repeat_with(|| failed(FailureOrigin::Dependency)).take(40);
     let calls = play.run_calls(|_| outcomes.next().unwrap_or(BatchOutcome::Finished));
 
@@ -642,6 +663,7 @@ fn batches_05_backlog_is_stored_if_large_calls_always_fail() {
 fn batches_12_named_records_are_cut_out_without_a_search() {
     const BAD: [i64; 3] = [0, 2_500, 4_999];
     let mut play = with_backlog(5_000, 5_000, rules(true));
+
     let mut stored = Vec::new();
     let calls = play.run_calls(|call| {
         match call.records().iter().position(|record| BAD.contains(&record.offset)) {
@@ -775,6 +797,7 @@ fn batches_06_halving_finds_the_bad_record() {
                 BatchOutcome::Finished
             }
         });
+
         let halves = vec![vec![0, 1, 2, 3], vec![0, 1], vec![2, 3]];
         assert_eq!(calls, [halves, vec![vec![2]; calls_alone + 1], vec![vec![3]]].concat());
         let counts = play.batcher.counts();
@@ -787,10 +810,12 @@ fn batches_07_record_that_ends_the_run_stops_only_its_own_partition() {
     let mut play = with_records(2, false);
     play.assign(ReaderId(1));
     assert!(play.poll(ReaderId(1), 10, &[Some(1); 2]));
+
     play.run_calls(|call| {
         let has_bad_record = call.records().iter().any(|record| record.offset == 1);
         if has_bad_record { failed(FailureOrigin::Record) } else { BatchOutcome::Finished }
     });
+
     assert_eq!(
         Vec::from_iter(play.partitions.values().map(|partition| partition.stored)),
         [Some(1), Some(12)]

@@ -1,4 +1,5 @@
-//! [`PendingBatch`]: unfinished records of several partitions, and the positions that may be committed when they are finished.
+//! [`PendingBatch`]: unfinished records of several partitions, and the positions that may be
+//! committed when they are finished.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -109,6 +110,7 @@ impl<P: PolledRecords> PendingBatch<P> {
         let records = self.records.split_off(middle);
         let mut second =
             Self { records, opened_at: self.opened_at, retry_at: self.retry_at, ..Self::new() };
+
         let mut start = 0;
         for part in std::mem::take(&mut self.parts) {
             let end = start + part.len;
@@ -127,6 +129,7 @@ impl<P: PolledRecords> PendingBatch<P> {
             }
             start = end;
         }
+
         second
     }
 
@@ -142,6 +145,7 @@ impl<P: PolledRecords> PendingBatch<P> {
         if self.parts.iter().all(|part| part.reader != reader) {
             return;
         }
+
         let mut readers =
             self.parts.iter().flat_map(|part| std::iter::repeat_n(part.reader, part.len));
         self.records.retain(move |_| readers.next() != Some(reader));
