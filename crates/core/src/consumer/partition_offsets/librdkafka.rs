@@ -1,4 +1,5 @@
-//! [`LibrdkafkaMode`]: the way of committing of the rdkafka package, which must behave as librdkafka does.
+//! [`LibrdkafkaMode`]: the way of committing of the rdkafka package, which must behave as
+//! librdkafka does.
 
 use std::cmp::Ordering;
 
@@ -88,6 +89,7 @@ impl LibrdkafkaMode {
                 has_gone_back || occasion == CommitTrigger::Unassignment
             }
         };
+
         if is_included { Some((stored, &self.metadata)) } else { None }
     }
 
@@ -102,6 +104,7 @@ impl LibrdkafkaMode {
         if offset_of(self.progress.handled()) <= Some(from.offset) {
             return;
         }
+
         if position.committed >= Some(from.offset) {
             self.progress.clear();
         } else {

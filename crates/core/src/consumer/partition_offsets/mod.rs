@@ -1,4 +1,5 @@
-//! [`PartitionOffsets`]: the decision which offset a commit contains (Kafka: `SubscriptionState.allConsumed`).
+//! [`PartitionOffsets`]: the decision which offset a commit contains (Kafka:
+//! `SubscriptionState.allConsumed`).
 //!
 //! This file and its neighbours decide whether a crash redelivers a record or skips it. Java's
 //! consumer commits its position, which also covers the records that the program is still working
@@ -247,6 +248,7 @@ impl PartitionOffsets {
             None => Some(position),
         };
         self.take_back_from(position);
+
         // If that was the first record of a transaction's batch, the batch has nothing of this
         // partition left.
         if self.uncommitted().is_none() {
@@ -275,6 +277,7 @@ impl PartitionOffsets {
         if self.mode.progress().handled().is_none() {
             self.origin.topic_id = topic_id;
         }
+
         self.start_at(id, start.offset().map(FetchPosition::new));
     }
 
@@ -291,6 +294,7 @@ impl PartitionOffsets {
         } else {
             self.position.rewind_target
         };
+
         self.apply(OffsetEvent::Rewinding);
         self.start_at(id, target);
         self.resumption()
@@ -318,6 +322,7 @@ impl PartitionOffsets {
                 self.position.rewind_target = Some(to);
             }
         }
+
         self.apply(OffsetEvent::Moved);
     }
 
@@ -330,6 +335,7 @@ impl PartitionOffsets {
             self.apply(OffsetEvent::TopicReplaced);
             self.apply(OffsetEvent::Moved);
         }
+
         if !topic_id.is_zero() {
             self.origin.topic_id = topic_id;
         }
@@ -372,13 +378,16 @@ impl PartitionOffsets {
         if !self.is_owned_since(id) || !self.is_of_topic(topic_id) {
             return;
         }
+
         self.position.committed = Some(position.offset);
+
         // Suppose that the program commits 20, and then seeks back to 10. The confirmation must not
         // mark 10 to 19 as handled again.
         if self.has_sought_since(id) {
             return;
         }
         let Some(confirmed) = self.position.confirm_commit(position) else { return };
+
         // A commit below the rewind target has one of two meanings. Usually, it covers the records
         // from before a seek forward, and a rewind must not undo that seek. But if the program has
         // already reached the target, and has then named a lower offset, it wants to go back.
@@ -390,6 +399,7 @@ impl PartitionOffsets {
         } else {
             later(Some(confirmed), self.position.rewind_target)
         };
+
         self.apply(OffsetEvent::CommitConfirmed(confirmed));
     }
 
@@ -413,7 +423,9 @@ impl PartitionOffsets {
             self.commit_sent(position, topic_id);
             self.batch_ended();
         }
+
         self.commit_confirmed(position, topic_id, id);
+
         match &mut self.mode {
             Mode::Transaction(transaction) => transaction.take_due_seek(),
             _ => None,

@@ -214,6 +214,7 @@ impl World {
             held: Vec::new(),
             last_poll: None,
         };
+
         world.assign(StartAt::Committed);
         world
     }
@@ -237,6 +238,7 @@ impl World {
     fn take(&mut self, step: Step) -> Verdict {
         let last_poll = self.last_poll.take();
         self.program.furthest_declared = self.program.furthest_declared.max(self.auto_commit());
+
         match step {
             Step::Assign(start) => self.assign(start),
             Step::Poll(count) => self.poll(count),
@@ -253,6 +255,7 @@ impl World {
             Step::ConfirmCommit => self.confirm_commit(),
             Step::RecreateTopic => self.recreate_topic(),
         }
+
         self.check_state()
     }
 
@@ -263,6 +266,7 @@ impl World {
             self.offsets.commit_fetched(Some(self.group_offset));
             self.offsets.reset(FetchPosition::new(self.group_offset), &mut self.last_id);
         }
+
         self.start_afresh(start.offset().unwrap_or(self.group_offset));
         self.program.seek_target = start.offset();
         self.program.is_plain_reader = start == StartAt::Committed;
@@ -272,6 +276,7 @@ impl World {
         self.topic_id = Uuid([self.topic_id.0[0] + 1; 16]);
         self.group_offset = 0;
         self.offsets.topic_found(self.topic_id, Some(FetchPosition::new(0)));
+
         let Knowledge { is_plain_reader, waiting_seek, .. } = self.program;
         self.start_afresh(0);
         self.program.is_plain_reader = is_plain_reader;
@@ -292,6 +297,7 @@ impl World {
         let records_end = (from..end).rfind(|offset| *offset != MARKER).map(|last| last + 1);
         self.offsets.polled(FetchPosition::new(end), records_end);
         self.last_poll = Some(from);
+
         self.program.expected = Some(end);
         self.program.unhandled |= records_between(from.max(self.program.named.unwrap_or(0)), end);
         self.program.received_since_seek |= records_between(from, end);
@@ -301,6 +307,7 @@ impl World {
         for record in &mut self.held {
             record.declares &= !records_between(from, end);
         }
+
         match (self.handling, records_end) {
             (Handling::NextPoll | Handling::Transaction, _) => {}
             (Handling::Librdkafka { stores_on_delivery: true }, _) => {
@@ -329,6 +336,7 @@ impl World {
         if self.handling != Handling::NextPoll {
             return Ok(());
         }
+
         self.program.unhandled = 0;
         require(self.auto_commit() >= self.program.expected, Promise::DeclaredRecordsAreCommitted)
     }
@@ -337,11 +345,13 @@ impl World {
         let HeldRecord { end, topic_id, id, declares, is_owned, is_current } =
             self.held.remove(index);
         self.offsets.stored(FetchPosition::new(end), "", RecordOrigin { topic_id, id });
+
         self.program.unhandled &= !declares;
         if is_owned {
             self.program.last_store = Some((end, end));
             self.program.furthest_declared = self.program.furthest_declared.max(Some(end));
         }
+
         // While a seek is being looked up, it may still turn out to be a seek back.
         let must_count = is_current && self.program.expected.is_some();
         require(
@@ -357,6 +367,7 @@ impl World {
         // harmless.
         let is_right =
             if takes_effect { !holds_batch || self.program.unhandled == 0 } else { holds_batch };
+
         if takes_effect {
             self.seek(start);
         } else {
@@ -367,11 +378,13 @@ impl World {
 
     fn seek(&mut self, start: StartAt) {
         self.offsets.sought(self.last_id.advance(), start, self.topic_id);
+
         let target = start.offset().unwrap_or(LOG_END);
         self.note_jump(target);
         if let Some((stored, _)) = &mut self.program.last_store {
             *stored = target.min(*stored);
         }
+
         self.program.expected = start.offset();
         self.program.seek_target = Some(target);
         self.program.lowest_wanted = target;
@@ -380,6 +393,7 @@ impl World {
         self.program.is_plain_reader = false;
         self.program.waiting_seek = None;
         self.program.named = self.program.named.min(Some(target));
+
         if self.handling == Handling::Transaction {
             // The program has dropped its batch, and has chosen to go on elsewhere.
             self.program.batch = 0;
@@ -392,6 +406,7 @@ impl World {
         if offset < self.program.expected.unwrap_or(LOG_END) {
             self.program.named = self.program.named.min(Some(offset));
         }
+
         if Some(offset) < self.program.expected {
             // A limit that `StoreMode` documents: storing a truncated record is ignored, so the
             // program does not count as idle.
@@ -403,6 +418,7 @@ impl World {
             self.program.unhandled &= records_before(offset);
             self.held.iter_mut().for_each(|record| record.declares &= records_before(offset));
         }
+
         self.note_jump(offset);
         self.program.expected = Some(offset);
         self.program.seek_target = self.program.seek_target.min(Some(offset));
@@ -437,6 +453,7 @@ impl World {
     fn rewind(&mut self) -> Verdict {
         // A processor always has auto-commit, so its rewinds cover that case.
         self.offsets.rewound(self.last_id.advance(), self.handling == Handling::Processor);
+
         let program = &mut self.program;
         // While a seek is being looked up, the position must stay unknown.
         if let (Some(from), Some(to)) = (program.expected, offset_of(self.offsets.position())) {
@@ -447,14 +464,17 @@ impl World {
                 // position back and forth.
                 wanted |= program.batch & program.received_since_seek;
             }
+
             let passed = records_between(program.named.unwrap_or(0), to);
             require(passed & wanted == 0, Promise::RewindRedeliversUnhandledRecords)?;
             let is_needed = to >= program.lowest_wanted && (to == from || program.has_advanced);
             require(is_needed, Promise::RewindGoesNoFurtherThanNeeded)?;
+
             program.expected = Some(to);
             program.has_advanced = false;
             self.note_jump(to);
         }
+
         let program = &mut self.program;
         program.received_since_seek = 0;
         program.is_plain_reader = false;
@@ -465,6 +485,7 @@ impl World {
             // be working on them.
             program.unhandled = 0;
         }
+
         require(self.offsets.deferred_seek().is_none(), Promise::SeekIsPartOfItsTransaction)
     }
 
@@ -477,6 +498,7 @@ impl World {
                 Promise::DeclaredRecordsAreCommitted,
             )?;
         }
+
         self.check_commit(position.offset)?;
         self.send_commit(position.offset);
         require(self.auto_commit() >= Some(position.offset), Promise::DeclaredRecordsAreCommitted)
@@ -484,11 +506,13 @@ impl World {
 
     fn commit_offset(&mut self, offset: i64) -> Verdict {
         self.send_commit(offset);
+
         self.program.unhandled &= !records_before(offset);
         self.program.named = self.program.named.max(Some(offset));
         self.program.lowest_wanted = self.program.lowest_wanted.min(offset);
         self.program.furthest_declared = self.program.furthest_declared.max(Some(offset));
         self.program.is_plain_reader = false;
+
         let is_undone = self.auto_commit() > Some(offset) && !self.handling.is_librdkafka();
         require(!is_undone, Promise::LowerCommitTakesEffect)
     }
@@ -520,17 +544,21 @@ impl World {
                 Promise::SeekIsPartOfItsTransaction,
             );
         };
+
         require(
             Some(position.offset) == self.program.expected,
             Promise::TransactionCoversItsRecords,
         )?;
+
         let seek = self.offsets.transaction_committed(position, self.topic_id, self.last_id);
         require(seek == self.program.waiting_seek, Promise::SeekIsPartOfItsTransaction)?;
+
         self.group_offset = position.offset;
         self.program.unhandled = 0;
         self.program.batch = 0;
         self.program.has_advanced = false;
         self.program.lowest_wanted = position.offset;
+
         if let Some(start) = seek {
             self.seek(start);
         }
@@ -555,14 +583,17 @@ impl World {
             offset_of(self.offsets.position()) == program.expected,
             Promise::ReadingContinuesWhereExpected,
         )?;
+
         if let Some(offset) = self.auto_commit() {
             self.check_commit(offset)?;
         }
+
         let follows_position =
             matches!(self.handling, Handling::NextPoll | Handling::Store | Handling::Processor);
         if follows_position && program.is_plain_reader && self.is_idle() {
             require(self.auto_commit() == program.expected, Promise::IdleProgramHasNoLag)?;
         }
+
         self.clone().check_that_commits_resume()
     }
 
@@ -584,10 +615,12 @@ impl World {
                 .is_some_and(|(stored, lowest)| (lowest..=stored).contains(&offset));
             return require(is_stored, Promise::OnlyStoredOffsetsAreCommitted);
         }
+
         let passed = records_between(program.named.unwrap_or(0), offset);
         require(passed & program.unhandled == 0, Promise::NoCommitPassesAnUnhandledRecord)?;
         let undelivered = records_between(program.expected.unwrap_or(LOG_END), LOG_END);
         require(passed & undelivered == 0, Promise::NoCommitPassesAnUndeliveredRecord)?;
+
         let stores_offsets = matches!(self.handling, Handling::Store | Handling::Processor);
         let has_not_reached_seek = program.furthest_declared < program.seek_target;
         if stores_offsets && has_not_reached_seek {
@@ -602,8 +635,10 @@ impl World {
         if self.program.expected.is_none() {
             self.reset(LOG_END);
         }
+
         let end = FetchPosition::new(LOG_END + 1);
         self.offsets.polled(end, Some(end.offset));
+
         let commit = match self.handling {
             Handling::Transaction => self.offsets.uncommitted(),
             Handling::NextPoll => {
@@ -621,6 +656,7 @@ impl World {
                 self.offsets.stored_offset(CommitTrigger::Timer).map(|(position, _)| position)
             }
         };
+
         require(commit == Some(end), Promise::CommitsResume)
     }
 }
@@ -633,6 +669,7 @@ fn find_violation(handling: Handling) -> Option<String> {
 fn search(handling: Handling, steps: &[Step], length_max: usize) -> Option<String> {
     let mut seen = HashSet::new();
     let mut level = vec![(World::new(handling), Vec::new())];
+
     for length in 1..=length_max {
         for (world, history) in std::mem::take(&mut level) {
             for &step in steps.iter().filter(|step| world.allows(**step)) {
@@ -648,6 +685,7 @@ fn search(handling: Handling, steps: &[Step], length_max: usize) -> Option<Strin
             }
         }
     }
+
     None
 }
 
@@ -667,10 +705,12 @@ fn consumer_82_record_from_before_many_seeks_back_is_not_stored() {
     let World { mut offsets, topic_id, mut last_id, .. } = World::new(Handling::Store);
     offsets.polled(FetchPosition::new(3), Some(3));
     let old_record = offsets.origin();
+
     for target in 1..100 {
         offsets.sought(last_id.advance(), StartAt::Offset(target), topic_id);
         offsets.polled(FetchPosition::new(100), Some(100));
     }
+
     offsets.stored(FetchPosition::new(3), "", old_record);
     assert_eq!(offset_of(offsets.committable()), Some(FIRST_COMMIT));
 }

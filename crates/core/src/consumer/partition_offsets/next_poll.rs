@@ -1,4 +1,5 @@
-//! [`NextPollMode`]: the default way of committing, in which asking for more records declares the previous ones as handled.
+//! [`NextPollMode`]: the default way of committing, in which asking for more records declares the
+//! previous ones as handled.
 
 use super::event::OffsetEvent;
 use super::position::ReadPosition;

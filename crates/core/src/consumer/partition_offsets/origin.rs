@@ -71,6 +71,7 @@ impl OffsetsOrigin {
         {
             self.note_step_back(self.current().id, from);
         }
+
         self.last_poll_end = Some(end);
         self.delivered_topic_id = Some(self.topic_id);
     }
@@ -85,6 +86,7 @@ impl OffsetsOrigin {
         // does not.
         self.steps_back.retain(|earlier| earlier.offset < offset);
         self.steps_back.push(StepBack { id, offset });
+
         if self.steps_back.len() > STEPS_BACK_MAX {
             // Merging the two oldest steps supersedes more records than necessary, which can delay
             // a commit but never skips a record.
@@ -112,6 +114,7 @@ impl OffsetsOrigin {
         if !record.is_known() {
             return RecordAge::Current;
         }
+
         if self.steps_back.iter().any(|step| record.id < step.id && end > step.offset) {
             RecordAge::Superseded
         } else if record.id < self.seek {

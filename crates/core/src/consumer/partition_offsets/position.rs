@@ -1,4 +1,5 @@
-//! [`ReadPosition`]: where a partition is read, and where a rewind returns to. It is the same for every way of committing.
+//! [`ReadPosition`]: where a partition is read, and where a rewind returns to. It is the same for
+//! every way of committing.
 
 use crate::consumer::FetchPosition;
 

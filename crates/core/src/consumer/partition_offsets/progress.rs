@@ -1,4 +1,5 @@
-//! [`WorkProgress`]: the bookkeeping of handled records. Each way of committing decides when to call which of its steps.
+//! [`WorkProgress`]: the bookkeeping of handled records. Each way of committing decides when to
+//! call which of its steps.
 
 use super::position::{ReadPosition, earlier, later, offset_of};
 use crate::consumer::FetchPosition;

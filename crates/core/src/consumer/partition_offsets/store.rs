@@ -1,4 +1,5 @@
-//! [`StoreMode`]: the way of committing in which the program, or a processor, stores each record that it has handled.
+//! [`StoreMode`]: the way of committing in which the program, or a processor, stores each record
+//! that it has handled.
 
 use super::event::OffsetEvent;
 use super::origin::RecordAge;

@@ -1,4 +1,5 @@
-//! [`TransactionMode`]: the way of committing of a `TransactSession`, in which offsets and results commit or abort together.
+//! [`TransactionMode`]: the way of committing of a `TransactSession`, in which offsets and results
+//! commit or abort together.
 
 use super::event::OffsetEvent;
 use super::position::ReadPosition;
