@@ -18,6 +18,7 @@ impl FetchBuffer {
             let dropped =
                 state.partitions.keys().filter(|partition| !starts.contains_key(partition));
             state.remove(&dropped.cloned().collect());
+
             for (partition, start) in starts {
                 match state.partitions.get_mut(&partition) {
                     None => state.add(partition, start, Uuid::ZERO, Ownership::Owned),
@@ -70,6 +71,7 @@ impl FetchBuffer {
         is_subscribed: impl Fn(&str) -> bool,
     ) -> bool {
         let mut has_returned = false;
+
         // The filter may be the application's code, so it runs without the lock.
         for partition in self.partitions_with(|_| true) {
             let is_subscribed = is_subscribed(&partition.topic);
@@ -78,6 +80,7 @@ impl FetchBuffer {
                     return;
                 }
                 state.subscription_version = version;
+
                 if is_subscribed {
                     has_returned |=
                         state.partitions.get(&partition).is_some_and(|known| !known.is_subscribed);
@@ -86,6 +89,7 @@ impl FetchBuffer {
                 }
             });
         }
+
         has_returned
     }
 
@@ -122,6 +126,7 @@ impl FetchBuffer {
             let handling = state.options.handling;
             let Some(buffered) = state.clear(partition) else { return false };
             buffered.offsets().reassigned(handling);
+
             state.seek(partition, start);
             true
         })
@@ -139,6 +144,7 @@ impl FetchBuffer {
             let buffered = state.restart(partition)?;
             let id = buffered.id;
             let discarded = buffered.offsets().deferred_seek();
+
             buffered.start =
                 buffered.offsets().rewound(id, has_auto_commit).unwrap_or(buffered.start);
             discarded
@@ -172,16 +178,15 @@ impl FetchBuffer {
     pub(in crate::consumer) fn take_changes(&self) -> Vec<(TopicPartition, Option<WantedFetch>)> {
         let wanted = |buffered: &BufferedPartition| {
             let BufferedPartition { id, start, owned_topic_id, ownership, health, .. } = *buffered;
-            let is_read = ownership == Ownership::Owned && health != PartitionHealth::Failed;
-            is_read.then_some(WantedFetch {
-                id,
-                start,
-                owned_topic_id,
-                is_paused: !buffered.is_readable(),
-            })
+            if ownership != Ownership::Owned || health == PartitionHealth::Failed {
+                return None;
+            }
+            Some(WantedFetch { id, start, owned_topic_id, is_paused: !buffered.is_readable() })
         };
+
         self.with(|state| {
             state.review_crowded_shares();
+
             let changed = std::mem::take(&mut state.changed).into_iter();
             changed
                 .map(|partition| {
@@ -211,6 +216,7 @@ impl BufferState {
         self.partitions.insert(partition, buffered);
     }
 
+    /// Sets the field of a partition that `flag` selects. Returns false if it is not assigned.
     fn set_flag(
         &mut self,
         partition: &TopicPartition,
@@ -218,6 +224,7 @@ impl BufferState {
         value: bool,
     ) -> bool {
         let Some(buffered) = self.partitions.get_mut(partition) else { return false };
+
         if std::mem::replace(flag(buffered), value) != value {
             buffered.end_lease();
             self.changed.insert(partition.clone());
@@ -240,22 +247,30 @@ impl BufferState {
 
     fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.set_ownership(partitions, Ownership::Revoked);
-        let remove = |partition: &TopicPartition| {
-            Some((partition.clone(), self.partitions.remove(partition)?.offsets().revoked()?))
-        };
-        let lost: BTreeMap<_, _> = partitions.iter().filter_map(remove).collect();
+
+        let mut lost = BTreeMap::new();
+        for partition in partitions {
+            if let Some(mut removed) = self.partitions.remove(partition)
+                && let Some(offset) = removed.offsets().revoked()
+            {
+                lost.insert(partition.clone(), offset);
+            }
+        }
         if !lost.is_empty() {
             self.lost = lost;
         }
+
         self.reader.ready.retain(|partition| !partitions.contains(partition));
     }
 
     pub(super) fn seek(&mut self, partition: &TopicPartition, start: StartAt) {
         let Some(buffered) = self.restart(partition) else { return };
+
         let id = buffered.id;
         let topic_id = buffered.owned_topic_id;
         buffered.start = FetchStart::At(start);
         buffered.offsets().sought(id, start, topic_id);
+
         // The `TransactSession` has to commit this start offset before it returns records.
         if self.options.handling == Handling::Transaction {
             self.wakers.extend(self.reader.waker.take());
@@ -267,18 +282,18 @@ impl BufferState {
     /// [`EndReached`](crate::consumer::FetchOutcome::EndReached), and not the old one.
     fn forget_end_of_paused(&mut self, partition: &TopicPartition) {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
-        if !buffered.is_paused
-            || buffered.log.reported_end.is_none()
-            || buffered.health != PartitionHealth::Good
-        {
+        let is_paused_at_end = buffered.is_paused && buffered.log.reported_end.is_some();
+        if !is_paused_at_end || buffered.health != PartitionHealth::Good {
             return;
         }
+
         let Some(start) = buffered.offsets().resumption() else { return };
         if let Some(buffered) = self.restart(partition) {
             buffered.start = start;
         }
     }
 
+    /// Clears a partition, and also forgets its error and what is known about its log.
     fn restart(&mut self, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
         let buffered = self.clear(partition)?;
         buffered.health = PartitionHealth::Good;

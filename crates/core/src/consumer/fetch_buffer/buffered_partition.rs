@@ -181,15 +181,18 @@ impl BufferedPartition {
         is_stream: bool,
     ) -> Option<FetchedBatches> {
         self.end_lease();
+
         let (current, offset) = self.remaining_batches()?;
         let mut part = current.part(offset, max_records);
         part.origin.id = self.offsets.origin().id;
+
         if is_stream {
             self.reader.lease = Some(StreamLease::new(offset));
             part.origin.lease.clone_from(&self.reader.lease);
         } else {
             self.offsets.polled(part.end(), part.records_end(offset, part.next_offset));
         }
+
         Some(part)
     }
 
@@ -224,12 +227,14 @@ impl BufferedPartition {
         if position.offset >= next_offset {
             return;
         }
+
         let last = next_offset - 1;
         if position.offset < last {
             self.offsets
                 .polled(current.position_at(last), current.records_end(position.offset, last));
         }
         self.offsets.handled();
+
         // A stream stops on a marker only at the end of a fetch. A program that stores offsets gets
         // here for each record.
         let is_at_end = next_offset >= current.next_offset;

@@ -27,16 +27,18 @@ impl FetchBuffer {
             if state.compactor.is_due(&fetched, state.partitions.len()) {
                 state.release_sparse_responses();
             }
+
             let is_at_end =
                 state.options.reports_ends && fetched.next_offset >= fetched.high_watermark;
-            let buffered = state.current(id, &partition);
-            let Some(buffered) = buffered.filter(|known| known.health != PartitionHealth::Failed)
-            else {
+            let Some(buffered) = state.current(id, &partition) else { return false };
+            if buffered.health == PartitionHealth::Failed {
                 return false;
-            };
+            }
+
             buffered.health = PartitionHealth::Good;
             buffered.log.start_offset = fetched.log_start_offset;
             buffered.log.high_watermark = Some(fetched.high_watermark);
+
             let was_empty = !buffered.has_unread();
             let has_batches = !fetched.batches.is_empty();
             let end = fetched.next_offset;
@@ -44,10 +46,12 @@ impl FetchBuffer {
             if has_batches {
                 buffered.unread.push(node, fetched, &self.config);
             }
+
             let is_new_end = is_at_end && buffered.log.reported_end.replace(end) != Some(end);
             if is_new_end {
                 buffered.unread.queue.push_back(BufferedItem::EndReached(end));
             }
+
             if has_batches {
                 let share = state.nodes.entry(node).or_default();
                 share.bytes += memory;
@@ -86,12 +90,14 @@ impl FetchBuffer {
     ) {
         self.with(|state| {
             let Some(buffered) = state.current(id, partition) else { return };
-            if ![health, PartitionHealth::Failed].contains(&buffered.health) {
-                let was_empty = !buffered.has_unread();
-                buffered.health = health;
-                buffered.unread.queue.push_back(BufferedItem::Failed(error));
-                state.wake_reader(partition, was_empty);
+            if buffered.health == health || buffered.health == PartitionHealth::Failed {
+                return;
             }
+
+            let was_empty = !buffered.has_unread();
+            buffered.health = health;
+            buffered.unread.queue.push_back(BufferedItem::Failed(error));
+            state.wake_reader(partition, was_empty);
         });
     }
 
@@ -107,19 +113,21 @@ impl FetchBuffer {
             // Held records wait for the commit of their start, which is impossible once their topic
             // is deleted.
             let handling = state.options.handling;
-            if let Some(buffered) =
-                state.partitions.get_mut(partition).filter(|known| known.id == id)
+            if let Some(buffered) = state.current(id, partition)
                 && buffered.is_held(handling, &self.config)
                 && !buffered.offsets().is_of_topic(topic_id)
             {
                 buffered.unread.current = None;
                 state.drop_queue(partition);
             }
+
             let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id)
             else {
                 return;
             };
             if buffered.has_unread() {
+                // An item without batches carries the new position through the queue, so that it
+                // takes effect after the records before it.
                 let empty = FetchedBatches::empty(partition.clone(), topic_id, position);
                 buffered.unread.queue.push_back(BufferedItem::Batches(NodeId::MIN, empty));
             } else {
@@ -138,23 +146,31 @@ impl FetchBuffer {
     /// small fetches. The consumer fetches from `brokers` brokers.
     pub(in crate::consumer) fn room(&self, node: NodeId, brokers: usize) -> Option<usize> {
         self.with(|state| {
-            let limit = self.config.broker_limit().min(
-                state.options.unread_limit.map_or(usize::MAX, |total| total.div_ceil(brokers)),
-            );
+            let mut limit = self.config.broker_limit();
+            if let Some(total) = state.options.unread_limit {
+                limit = limit.min(total.div_ceil(brokers));
+            }
             let read_ahead = limit.div_ceil(READ_AHEAD_SHARE);
             let share = state.nodes.entry(node).or_default();
+
             // A slow reader must not stop the others, so the limit applies to each partition: see
             // `is_behind`.
-            share.crowded_above = (!state.own_readers.is_empty()).then_some(limit - read_ahead);
-            if share.crowded_above.is_some() {
+            if !state.own_readers.is_empty() {
+                share.crowded_above = Some(limit - read_ahead);
                 return Some(read_ahead);
             }
-            if share.bytes >= read_ahead && share.wake_at_bytes.replace(read_ahead / 2).is_none() {
-                // If the reader is waiting although the buffer is full, the records belong to
-                // paused partitions. Wake it so that it evicts them.
-                state.wakers.extend(state.reader.waker.take());
+            share.crowded_above = None;
+
+            if share.bytes >= read_ahead {
+                let was_full = share.wake_at_bytes.replace(read_ahead / 2).is_some();
+                if !was_full {
+                    // If the reader is waiting although the buffer is full, the records belong to
+                    // paused partitions. Wake it so that it evicts them.
+                    state.wakers.extend(state.reader.waker.take());
+                }
             }
-            share.wake_at_bytes.is_none().then(|| limit - share.bytes)
+
+            if share.wake_at_bytes.is_some() { None } else { Some(limit - share.bytes) }
         })
     }
 
@@ -184,11 +200,13 @@ impl FetchBuffer {
             if state.own_readers.is_empty() {
                 return false;
             }
+
             let must_yield = state.nodes.get(&node).is_some_and(NodeShare::is_crowded)
                 && !state.is_awaited(partition);
             let Some(buffered) = state.partitions.get_mut(partition) else { return false };
             let is_full = state.own_readers.contains(partition)
                 && buffered.unread.bytes >= self.config.partition_limit();
+
             buffered.reader.is_behind = is_full || must_yield;
             buffered.reader.is_behind
         })
@@ -203,6 +221,7 @@ impl BufferState {
             return;
         }
         self.nodes.values_mut().for_each(|share| share.needs_review = false);
+
         for (partition, buffered) in &self.partitions {
             if !buffered.reader.is_behind && !self.is_awaited(partition) {
                 self.changed.insert(partition.clone());

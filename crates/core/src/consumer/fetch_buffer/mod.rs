@@ -26,6 +26,7 @@ use crate::error::Error;
 use crate::invariant::CHECKED_PARTITIONS_MAX;
 use crate::sync::Mutex;
 use buffered_partition::{BufferedItem, BufferedPartition, UnreadRecords};
+pub(super) use positions::PartitionPosition;
 pub use positions::PartitionStatus;
 
 /// What a reader takes from the buffer.
@@ -149,6 +150,7 @@ impl FetchBuffer {
         let result = access(&mut state);
         let wakers = std::mem::take(&mut state.wakers);
         drop(state);
+
         wakers.into_iter().for_each(Waker::wake);
         result
     }
@@ -172,6 +174,7 @@ impl FetchBuffer {
         self.with(|state| {
             state.is_closed = true;
             state.partitions.values_mut().for_each(BufferedPartition::end_lease);
+
             let readers =
                 state.partitions.values_mut().filter_map(|buffered| buffered.reader.waker.take());
             state.wakers.extend(readers.chain(state.reader.waker.take()));
@@ -185,6 +188,7 @@ impl FetchBuffer {
         if state.partitions.len() > CHECKED_PARTITIONS_MAX {
             return;
         }
+
         let ready: BTreeSet<&TopicPartition> = state.reader.ready.iter().collect();
         let mut memory: BTreeMap<NodeId, usize> = BTreeMap::new();
         for (partition, buffered) in &state.partitions {
@@ -195,6 +199,7 @@ impl FetchBuffer {
                 *memory.entry(*node).or_default() += fetched.memory();
             }
             assert_eq!(buffered.unread.bytes, bytes, "the unread bytes of {partition}");
+
             let is_held = buffered.is_held(state.options.handling, &self.config);
             let has_records =
                 buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
@@ -205,6 +210,7 @@ impl FetchBuffer {
                 "{partition} is missing in the reader's list"
             );
         }
+
         for (node, share) in &state.nodes {
             assert_eq!(
                 share.bytes,
@@ -229,6 +235,7 @@ impl BufferState {
     /// poll would have found nothing before.
     fn wake_reader(&mut self, partition: &TopicPartition, was_empty: bool) {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
+
         let watcher = if self.own_readers.contains(partition) {
             self.wakers.extend(buffered.reader.waker.take());
             self.own_readers.queues.get(partition)
@@ -239,11 +246,14 @@ impl BufferState {
             self.wakers.extend(self.reader.waker.take());
             self.reader.watcher.as_ref()
         };
-        self.wakers.extend(
-            watcher
-                .filter(|_| was_empty && buffered.is_readable() && buffered.has_unread())
-                .cloned(),
-        );
+
+        if let Some(watcher) = watcher
+            && was_empty
+            && buffered.is_readable()
+            && buffered.has_unread()
+        {
+            self.wakers.push(watcher.clone());
+        }
     }
 
     /// Whether the reader of a partition is waiting for records. An empty partition queue always
@@ -264,6 +274,7 @@ impl BufferState {
         let BufferedItem::Batches(node, fetched) = received else { return };
         let share = self.nodes.entry(*node).or_default();
         share.bytes = share.bytes.saturating_sub(fetched.memory());
+
         let bytes = share.bytes;
         self.wakes_driver |=
             share.wake_at_bytes.take_if(|wake_at_bytes| bytes <= *wake_at_bytes).is_some();

@@ -30,6 +30,14 @@ pub struct PartitionStatus {
     pub unread_bytes: usize,
 }
 
+/// A position in a partition, with the id of the topic that it belongs to.
+#[derive(Debug)]
+pub(in crate::consumer) struct PartitionPosition {
+    pub(in crate::consumer) partition: TopicPartition,
+    pub(in crate::consumer) position: FetchPosition,
+    pub(in crate::consumer) topic_id: Uuid,
+}
+
 impl FetchBuffer {
     /// Reads the offsets of a partition, or passes an event to them. None if the partition is not
     /// assigned.
@@ -44,7 +52,7 @@ impl FetchBuffer {
     /// Passes an event to the offsets of all partitions.
     pub(in crate::consumer) fn with_all_offsets(&self, event: impl FnMut(&mut PartitionOffsets)) {
         self.with(|state| {
-            state.partitions.values_mut().map(BufferedPartition::offsets).for_each(event)
+            state.partitions.values_mut().map(BufferedPartition::offsets).for_each(event);
         });
     }
 
@@ -66,10 +74,12 @@ impl FetchBuffer {
     pub(in crate::consumer) fn positions(
         &self,
         select: impl Fn(&PartitionOffsets) -> Option<FetchPosition>,
-    ) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+    ) -> Vec<PartitionPosition> {
         self.collect(|partition, buffered| {
             let offsets = buffered.offsets();
-            select(offsets).map(|position| (partition.clone(), position, offsets.origin().topic_id))
+            let position = select(offsets)?;
+            let topic_id = offsets.origin().topic_id;
+            Some(PartitionPosition { partition: partition.clone(), position, topic_id })
         })
     }
 
@@ -113,12 +123,15 @@ impl FetchBuffer {
     ) -> Option<i32> {
         self.with(|state| {
             let buffered = state.partitions.get_mut(partition)?;
-            let position =
-                buffered.offsets().position().filter(|position| position.offset == offset);
-            let current = buffered.unread.current.as_ref();
-            let in_current =
-                current.filter(|fetched| fetched.from < offset && offset <= fetched.next_offset);
-            position.or(in_current.map(|fetched| fetched.position_at(offset)))?.offset_epoch
+            if let Some(position) = buffered.offsets().position()
+                && position.offset == offset
+            {
+                return position.offset_epoch;
+            }
+
+            let current = buffered.unread.current.as_ref()?;
+            let is_in_current = current.from < offset && offset <= current.next_offset;
+            if is_in_current { current.position_at(offset).offset_epoch } else { None }
         })
     }
 
@@ -145,9 +158,11 @@ impl FetchBuffer {
                     ..Default::default()
                 };
             };
+
             let queued = buffered.unread.queue.iter().filter_map(BufferedItem::batches);
             let unread =
                 queued.map(|fetched| (fetched, fetched.from)).chain(buffered.remaining_batches());
+
             PartitionStatus {
                 unread_offsets: unread
                     .clone()
@@ -167,8 +182,8 @@ impl FetchBuffer {
     pub(in crate::consumer) fn mark_handled(&self, of: Option<&TopicPartition>) {
         self.with(|state| {
             let last_polled = state.reader.last_polled.take();
-            if let Some(buffered) =
-                of.or(last_polled.as_ref()).and_then(|name| state.partitions.get_mut(name))
+            if let Some(partition) = of.or(last_polled.as_ref())
+                && let Some(buffered) = state.partitions.get_mut(partition)
             {
                 buffered.offsets().handled();
             }
@@ -233,10 +248,8 @@ impl FetchBuffer {
     /// Forgets the lost partitions, unless the uncommitted records of `partition` were lost too.
     pub(in crate::consumer) fn forget_loss_if_owned(&self, partition: &TopicPartition) {
         self.with(|state| {
-            if state
-                .partitions
-                .get_mut(partition)
-                .is_some_and(|known| known.offsets().uncommitted().is_some())
+            if let Some(buffered) = state.partitions.get_mut(partition)
+                && buffered.offsets().uncommitted().is_some()
             {
                 state.lost.clear();
             }

@@ -25,13 +25,19 @@ enum NextRead {
     Ended,
 }
 
+/// Batches that a reader has verified without the lock.
+struct VerifiedBatches {
+    id: FetchId,
+    fetched: FetchedBatches,
+    /// The error of the damaged batch that follows `fetched`, if there is one.
+    damage: Option<Error>,
+}
+
 impl StopPartition for FetchBuffer {
     fn stop_at(&self, id: FetchId, partition: &TopicPartition, offset: i64) {
         self.with(|state| {
-            if state
-                .partitions
-                .get_mut(partition)
-                .is_some_and(|buffered| !buffered.offsets().has_sought_since(id))
+            if let Some(buffered) = state.partitions.get_mut(partition)
+                && !buffered.offsets().has_sought_since(id)
             {
                 state.stop(partition, FetchPosition::new(offset));
             }
@@ -52,9 +58,10 @@ impl FetchBuffer {
         let mut verified = None;
         loop {
             let (next, wakes_driver) = self.with(|state| {
-                if let Some((id, fetched, damage)) = verified.take() {
-                    state.set_current(id, fetched, damage);
+                if let Some(batches) = verified.take() {
+                    state.set_current(batches);
                 }
+
                 let next = match of {
                     _ if state.is_closed => NextRead::Ended,
                     Some(partition) => state.next_of(partition, &self.config, cx),
@@ -65,13 +72,14 @@ impl FetchBuffer {
             if wakes_driver {
                 driver.notify();
             }
+
             match next {
                 NextRead::Outcome(outcome) => return Poll::Ready(Some(outcome)),
                 NextRead::Pending => return Poll::Pending,
                 NextRead::Ended => return Poll::Ready(None),
                 NextRead::Unverified(id, mut fetched) => {
                     let damage = fetched.verify(self.config.check_crcs).err();
-                    verified = Some((id, fetched, damage));
+                    verified = Some(VerifiedBatches { id, fetched, damage });
                 }
             }
         }
@@ -95,6 +103,7 @@ impl FetchBuffer {
             if let Some(buffered) = state.partitions.get_mut(partition) {
                 buffered.end_lease();
             }
+
             state.changed.insert(partition.clone());
             state.fetch_for_shared_reader();
             state.wake_reader(partition, true);
@@ -129,11 +138,14 @@ impl BufferState {
             if is_shared && let Some(next) = self.take_next(&partition, config) {
                 return next;
             }
+
+            // The partition's turn is over. It goes to the back of the list if it has more records.
             self.reader.ready.pop_front();
             let Some(buffered) = self.partitions.get_mut(&partition) else {
                 bug!("{partition} is in the list of the reader, but is not assigned");
                 continue;
             };
+
             let is_held = buffered.is_held(self.options.handling, config);
             buffered.reader.is_listed = is_shared
                 && buffered.is_readable()
@@ -142,6 +154,7 @@ impl BufferState {
             if buffered.reader.is_listed {
                 self.reader.ready.push_back(partition);
             }
+
             // The reader may never run out of records from other brokers, so the eviction cannot
             // wait until it is idle.
             self.reader.turns_since_eviction += 1;
@@ -150,11 +163,14 @@ impl BufferState {
                 self.evict_paused();
             }
         }
+
+        // No partition has records, so the reader has to wait.
         self.reader.waker = Some(cx.waker().clone());
         self.evict_paused();
         if !self.own_readers.is_empty() {
             self.fetch_for_shared_reader();
         }
+
         let has_ended = |known: &BufferedPartition| {
             known.health == PartitionHealth::Failed && !known.has_unread()
         };
@@ -172,12 +188,15 @@ impl BufferState {
         let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else {
             return NextRead::Ended;
         };
+
+        // The driver resumes fetching once at most half of the partition's limit is unread.
         if buffered.unread.bytes <= config.partition_limit() / 2
             && std::mem::take(&mut buffered.reader.is_behind)
         {
             self.changed.insert(partition.clone());
             self.wakes_driver = true;
         }
+
         next.unwrap_or_else(|| {
             buffered.reader.waker = Some(cx.waker().clone());
             NextRead::Pending
@@ -199,23 +218,29 @@ impl BufferState {
         if buffered.is_held(self.options.handling, config) {
             return None;
         }
+
         let is_shared = !self.own_readers.contains(partition);
         let max_records = self.options.poll_limit.unwrap_or(config.max_poll_records);
         if let Some(part) = buffered.take_part(max_records, self.options.is_streaming) {
             // With librdkafka, a rebalance waits only for its callback.
-            self.reader.last_polled =
-                (is_shared && !self.options.handling.is_librdkafka()).then(|| partition.clone());
+            let delays_rebalance = is_shared && !self.options.handling.is_librdkafka();
+            self.reader.last_polled = delays_rebalance.then(|| partition.clone());
             return Some(NextRead::Outcome(FetchOutcome::Batches(part)));
         }
-        if buffered.unread.current.take().is_some() && is_shared {
+
+        // The shared reader moves on to the next partition after each fetch.
+        let has_finished_fetch = buffered.unread.current.take().is_some();
+        if has_finished_fetch && is_shared {
             return None;
         }
+
         let id = buffered.id;
         let received = buffered.unread.pop()?;
         buffered.unread.is_verifying = received.batches().is_some();
         buffered.unread.current_node =
             if let BufferedItem::Batches(node, _) = received { node } else { NodeId::MIN };
         self.release(&received);
+
         Some(match received {
             BufferedItem::Batches(_, fetched) => NextRead::Unverified(id, fetched),
             BufferedItem::EndReached(offset) => {
@@ -234,6 +259,7 @@ impl BufferState {
         let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else {
             return;
         };
+
         let rest =
             buffered.remaining_batches().map(|(current, offset)| current.remaining_from(offset));
         let unread = &mut buffered.unread;
@@ -247,16 +273,19 @@ impl BufferState {
 
     /// Stores verified batches. If the next one is damaged, the application gets these, and then
     /// the error.
-    fn set_current(&mut self, id: FetchId, fetched: FetchedBatches, damage: Option<Error>) {
+    fn set_current(&mut self, verified: VerifiedBatches) {
+        let VerifiedBatches { id, fetched, damage } = verified;
         let partition = fetched.partition.clone();
         if damage.is_some() && self.current(id, &partition).is_some() {
             self.drop_queue(&partition);
             self.wakes_driver = true;
         }
+
         let Some(buffered) = self.partitions.get_mut(&partition).filter(|known| known.id == id)
         else {
             return;
         };
+
         buffered.move_to(fetched.start(), fetched.topic_id, &mut self.last_id);
         buffered.unread.current = Some(fetched);
         buffered.unread.is_verifying = false;
@@ -298,12 +327,15 @@ impl BufferState {
         let is_full = |share: &NodeShare| share.wake_at_bytes.is_some() || share.is_crowded();
         let is_set_aside =
             |known: &BufferedPartition| !known.reader.is_listed && !known.unread.queue.is_empty();
+
         if !self.nodes.values().any(is_full)
             || !self.partitions.values().any(is_set_aside)
             || !self.partitions.values().any(BufferedPartition::is_readable)
         {
             return;
         }
+
+        // A full broker is blocked unless the reader is going to take some of its records.
         let mut blocked: BTreeSet<NodeId> =
             self.nodes.iter().filter(|(_, share)| is_full(share)).map(|(node, _)| *node).collect();
         for listed in self.partitions.values().filter(|known| known.reader.is_listed) {
@@ -311,6 +343,7 @@ impl BufferState {
                 blocked.remove(&node);
             }
         }
+
         let mut evicted = Vec::new();
         for (partition, buffered) in self.partitions.iter_mut() {
             if !self.own_readers.contains(partition)
@@ -324,6 +357,7 @@ impl BufferState {
                 evicted.push(partition.clone());
             }
         }
+
         evicted.iter().for_each(|partition| self.drop_queue(partition));
     }
 }

@@ -63,7 +63,7 @@ fn take(buffer: &FetchBuffer) -> Poll<Option<(i32, i64)>> {
 }
 
 fn committable(buffer: &FetchBuffer) -> i64 {
-    buffer.positions(PartitionOffsets::committable)[0].1.offset
+    buffer.positions(PartitionOffsets::committable)[0].position.offset
 }
 
 fn store(buffer: &FetchBuffer, position: FetchPosition, origin: RecordOrigin) {
@@ -227,9 +227,10 @@ fn error_is_returned_after_the_records_before_it() {
     assert!(!buffer.push(id, 1, fetched(0, 1)));
     assert_eq!(take(&buffer), Poll::Ready(Some((0, 0))));
     let failed = poll(&buffer, &Signal::default());
-    assert!(
-        matches!(failed, Poll::Ready(Some(FetchOutcome::Failed(failed, _))) if failed == partition(0))
-    );
+    assert!(matches!(
+        failed,
+        Poll::Ready(Some(FetchOutcome::Failed(failed, _))) if failed == partition(0)
+    ));
     assert_eq!(take(&buffer), Poll::Pending, "the other one is read");
 }
 

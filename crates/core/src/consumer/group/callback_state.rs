@@ -1,4 +1,5 @@
-//! [`CallbackState`]: no commit overtakes a rebalance callback that is running, or whose failure the application has not seen yet.
+//! [`CallbackState`]: no commit overtakes a rebalance callback that is running, or whose failure
+//! the application has not seen yet.
 //!
 //! A callback can outlive the poll that has started it, so the application may commit at the same
 //! time. Suppose that a loop has collected the records 10 to 19 for a database, and that `revoked`
@@ -99,6 +100,7 @@ impl CallbackState {
         if let Some(error) = &self.unseen_error {
             return Err(error.clone());
         }
+
         match self.phase {
             CallbackPhase::Idle => Ok(()),
             CallbackPhase::Running { .. } if caller == Some(self.last_id) => Ok(()),
@@ -177,7 +179,7 @@ mod tests {
                 Fail => state.end(Err(Error::other(history.len().to_string()))),
                 Interrupt => state.interrupt(),
                 TakeError => {
-                    assert_eq!(state.take_error().is_some(), unseen_failure(history).is_some())
+                    assert_eq!(state.take_error().is_some(), unseen_failure(history).is_some());
                 }
                 Close => state.close(),
             }

@@ -127,10 +127,11 @@ impl ClassicMembership {
         if matches!(self.phase, ClassicPhase::Stable) {
             self.lifecycle.complete_rebalance(turn);
         }
+
         match (&mut self.phase, self.rejoin) {
             (ClassicPhase::Stable, Some(reason)) => self.begin_join(reason, turn),
             (ClassicPhase::BeforeJoin, _) if turn.now >= self.lifecycle.retry.next_at => {
-                self.send_join(turn)
+                self.send_join(turn);
             }
             (&mut ClassicPhase::Leading(until), _) => return self.lead(until, turn),
             (ClassicPhase::Assigned(assigned), _) => {
@@ -154,6 +155,7 @@ impl ClassicMembership {
         tracing::info!(group = config.group_id, reason, "joining the group");
         self.phase = ClassicPhase::BeforeJoin;
         self.join_reason = reason;
+
         let is_eager = !config.is_cooperative();
         let mut revoked = owned.get().clone();
         revoked.retain(|partition| is_eager || !topics.names().contains(&partition.topic));
@@ -180,12 +182,14 @@ impl ClassicMembership {
     fn send_join(&mut self, turn: &mut ConsumerTurn<'_>) {
         self.rejoin = None;
         self.leader = None;
+
         let config = &self.lifecycle.config;
         let member = &turn.state.group.member;
         self.successor_check.cancel(turn.client);
         if member.instance_id.is_some() && member.member_id.is_empty() {
             self.successor_check = SuccessorCheck::Due;
         }
+
         let encode = |assignor: &Assignor| {
             let metadata = encode_subscription(&self.member_for(*assignor), *assignor)?;
             Ok(JoinGroupRequestProtocol { name: assignor.name().to_owned(), metadata })
@@ -196,6 +200,7 @@ impl ClassicMembership {
                 return self.handle_failure(RequestFailure::Encode(Arc::new(error)), turn);
             }
         };
+
         let request = JoinGroupRequest {
             group_id: config.group_id.clone(),
             session_timeout_ms: to_millis(config.session_timeout),
@@ -206,6 +211,7 @@ impl ClassicMembership {
             protocols,
             reason: reason(self.join_reason),
         };
+
         turn.state.group.is_joining = true;
         self.phase =
             ClassicPhase::Joining(self.submit(self.lifecycle.coordinator.clone(), request, turn));
@@ -248,6 +254,7 @@ impl ClassicMembership {
             response.generation_id > generation.saturating_add(1) && !response.leader.is_empty();
         member.member_id.clone_from(&response.member_id);
         self.last_generation = Some(response.generation_id);
+
         // The coordinator keeps a static member that does not join in time, and the leader may give
         // its partitions away. With this generation, the member could commit records that another
         // member has handled meanwhile (behaviour consumer_75).
@@ -258,6 +265,7 @@ impl ClassicMembership {
             );
             return self.lose_generation("the member has missed a generation", turn);
         }
+
         let member = GroupMetadata { generation: response.generation_id, ..member.clone() };
         self.unsynced =
             Some(UnsyncedGeneration { member, coordinator, leader_id: response.leader.clone() });
@@ -265,21 +273,21 @@ impl ClassicMembership {
         self.lifecycle.session.stop_timeout();
         self.lifecycle.session.note_new_generation();
         self.protocol = response.protocol_name.clone().unwrap_or_default();
+
         if response.leader != response.member_id {
             return self.send_sync(Vec::new(), turn);
         }
+
         let assignor = Assignor::from_name(&self.protocol);
-        let Some(assignor) =
-            assignor.filter(|assignor| self.lifecycle.config.assignors.contains(assignor))
-        else {
-            return self.handle_refusal(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, turn);
+        let assignor = match assignor {
+            Some(assignor) if self.lifecycle.config.assignors.contains(&assignor) => assignor,
+            _ => return self.handle_refusal(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, turn),
         };
         match GroupLeader::new(&self.lifecycle.config.group_id, assignor, response) {
             Ok(leader) => {
                 self.leader = Some(leader);
-                self.phase = ClassicPhase::Leading(
-                    turn.now + METADATA_TIMEOUT.min(self.rebalance_pause_max()),
-                );
+                let timeout = METADATA_TIMEOUT.min(self.rebalance_pause_max());
+                self.phase = ClassicPhase::Leading(turn.now + timeout);
             }
             Err(error) => self.fail(error, turn),
         }
@@ -292,9 +300,12 @@ impl ClassicMembership {
             bug!("the member leads its group without the other members");
             return Some(Instant::FAR_FUTURE);
         };
-        if !leader.want_topics(&mut turn.client.metadata, turn.now) && turn.now < until {
+
+        let has_metadata = leader.want_topics(&mut turn.client.metadata, turn.now);
+        if !has_metadata && turn.now < until {
             return Some(until);
         }
+
         match leader.assign(&turn.client.metadata) {
             Ok(assignments) => self.send_sync(assignments, turn),
             Err(error) => self.handle_failure(RequestFailure::Encode(Arc::new(error)), turn),
@@ -311,6 +322,7 @@ impl ClassicMembership {
             bug!("the member syncs without a generation");
             return self.repeat_join("the member has no generation", turn);
         };
+
         let request = SyncGroupRequest {
             group_id: member.group_id.to_string(),
             generation_id: member.generation,
@@ -328,6 +340,7 @@ impl ClassicMembership {
             bug!("the member has synced without a generation");
             return self.repeat_join("the member has no generation", turn);
         };
+
         match decode_assignment(&response.assignment) {
             Ok(assigned) => {
                 turn.state.group.member = unsynced.member.clone();
@@ -338,15 +351,10 @@ impl ClassicMembership {
             }
             Err(cause) => {
                 let group = &self.lifecycle.config.group_id;
-                self.fail(
-                    errors::undecodable_member_data(
-                        group,
-                        &unsynced.leader_id,
-                        "an assignment",
-                        cause,
-                    ),
-                    turn,
-                );
+                let leader_id = &unsynced.leader_id;
+                let error =
+                    errors::undecodable_member_data(group, leader_id, "an assignment", cause);
+                self.fail(error, turn);
             }
         }
     }
@@ -356,12 +364,14 @@ impl ClassicMembership {
         let revoked: BTreeSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
         let added =
             self.last_owned.difference(owned.get()).map(|new| (new.clone(), Uuid::ZERO)).collect();
+
+        let is_subscribed = |partition: &TopicPartition| topics.names().contains(&partition.topic);
         if !revoked.is_empty() {
             self.rejoin = Some("partitions were released for other members");
-        } else if self.last_owned.iter().any(|partition| !topics.names().contains(&partition.topic))
-        {
+        } else if !self.last_owned.iter().all(is_subscribed) {
             self.rejoin = Some("the assignment does not match the subscription");
         }
+
         owned.change(revoked, added, turn);
         self.phase = ClassicPhase::Stable;
     }
@@ -373,6 +383,7 @@ impl ClassicMembership {
         }
         self.heartbeats.cancel(turn.client);
         self.successor_check.cancel(turn.client);
+
         self.phase = ClassicPhase::Stable;
         self.leader = None;
         self.unsynced = None;
@@ -394,6 +405,7 @@ impl ClassicMembership {
             self.abandoned_joins.insert(request);
             self.phase = ClassicPhase::Stable;
         }
+
         self.cancel_requests(turn);
         // A static member keeps its id, so that it cannot fence a newer instance when it joins
         // again.
@@ -454,6 +466,7 @@ impl ClassicMembership {
         if !is_temporary(&failure) {
             return self.fail(self.lifecycle.failure(failure), turn);
         }
+
         self.lifecycle.report_failure(Activity::Join, failure, turn);
         self.forget_unsynced_generation(turn);
         self.repeat_join("the coordinator has not answered", turn);
@@ -468,6 +481,7 @@ impl ClassicMembership {
         if current == unsynced.coordinator {
             return;
         }
+
         self.forget_unsynced_generation(turn);
         match self.phase {
             ClassicPhase::Syncing(request) => turn.client.cancel(request),
@@ -496,9 +510,11 @@ impl ClassicMembership {
     fn repeat_join(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
         self.lifecycle.rebalance.fail(reason, turn);
         self.lifecycle.begin_rebalance(reason, turn);
+
         self.lifecycle.retry.back_off_if_repeated(turn.client.backoff(), turn.now);
         self.lifecycle.retry.next_at =
             self.lifecycle.retry.next_at.min(turn.now + self.rebalance_pause_max());
+
         self.phase = ClassicPhase::BeforeJoin;
         self.join_reason = reason;
     }
@@ -514,8 +530,7 @@ impl ClassicMembership {
                 if !response.error_code.is_stale_coordinator() {
                     self.lifecycle.session.stop_timeout();
                 }
-                if [ErrorCode::NONE, ErrorCode::REBALANCE_IN_PROGRESS]
-                    .contains(&response.error_code)
+                if matches!(response.error_code, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS)
                 {
                     self.lifecycle.session.note_heartbeat_accepted();
                     // During a join, only its success ends the streak, because the coordinator may
@@ -532,19 +547,23 @@ impl ClassicMembership {
             }
             Err(failure) => return self.handle_failure(failure, turn),
         };
+
         if code.is_retriable() {
             self.lifecycle.report_failure(Activity::Heartbeat, Error::from_code(code), turn);
             return turn.client.retry(completion, code, turn.now);
         }
+
         let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         let is_current = self.heartbeats.end().as_ref() == Some(member);
         // During a join, ILLEGAL_GENERATION is expected only until JoinGroup has succeeded. After
         // that the member has the latest generation, so the error comes from a new coordinator,
         // which may reuse the generation's number.
         let has_joined = matches!(self.phase, ClassicPhase::Leading(_) | ClassicPhase::Syncing(_));
-        let is_expected = turn.state.group.is_joining
-            && (code == ErrorCode::REBALANCE_IN_PROGRESS
-                || code == ErrorCode::ILLEGAL_GENERATION && !has_joined);
+        let is_expected = match code {
+            ErrorCode::REBALANCE_IN_PROGRESS => turn.state.group.is_joining,
+            ErrorCode::ILLEGAL_GENERATION => turn.state.group.is_joining && !has_joined,
+            _ => false,
+        };
         if !code.is_ok() && is_current && !is_expected {
             self.handle_refusal(code, turn);
         }
@@ -602,6 +621,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         {
             leader.want_topics(metadata, turn.now);
         }
+
         if let Some(code) = turn.state.group.commit_refusal.take()
             && self.lifecycle.is_member()
         {
@@ -611,6 +631,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
             self.lose_generation("the session has timed out", turn);
         }
         self.follow_coordinator(turn);
+
         let mut poll_at = loop {
             match self.lifecycle.advance(turn) {
                 LifecycleStep::Wait => break Instant::FAR_FUTURE,
@@ -623,20 +644,18 @@ impl RequestManager<ConsumerState> for ClassicMembership {
                 }
             }
         };
+
         let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         if member.has_generation() {
             let MemberLifecycle { coordinator, session, .. } = &mut self.lifecycle;
-            poll_at = poll_at.min(self.heartbeats.poll(
-                coordinator,
-                member,
-                session,
-                turn.client,
-                turn.now,
-            ));
+            let heartbeat_at =
+                self.heartbeats.poll(coordinator, member, session, turn.client, turn.now);
+            poll_at = poll_at.min(heartbeat_at);
         }
         if self.heartbeats.awaits_response() {
             self.lifecycle.session.await_response(&self.lifecycle.config, turn.now);
         }
+
         poll_at.min(self.lifecycle.end_turn(turn))
     }
 
@@ -644,17 +663,22 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         if self.heartbeats.is_in_flight(completion.token) {
             return self.handle_heartbeat(completion, turn);
         }
+
         if self.successor_check == SuccessorCheck::Describing(completion.token) {
-            let topics =
-                self.leader.as_ref().map_or(self.lifecycle.topics.names(), |leader| &leader.topics);
+            let topics = match &self.leader {
+                Some(leader) => &leader.topics,
+                None => self.lifecycle.topics.names(),
+            };
             if self.successor_check.handle_completion(completion, topics, turn) {
                 self.rejoin.get_or_insert("a partition has no owner");
             }
             return;
         }
+
         if self.abandoned_joins.remove(&completion.token) {
             return self.handle_abandoned_join(&completion, turn);
         }
+
         if self.lifecycle.leaving == Some(completion.token) {
             return self.lifecycle.handle_leave::<LeaveGroupRequest>(
                 completion,
@@ -662,6 +686,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
                 turn,
             );
         }
+
         match self.handle_rebalance_response(&completion, turn) {
             Ok(ErrorCode::NONE) => {}
             Ok(code @ ErrorCode::REBALANCE_IN_PROGRESS) => {
@@ -741,6 +766,7 @@ impl GroupLeader {
                 errors::undecodable_member_data(group, &member.member_id, "a subscription", cause)
             })
         };
+
         let members = response.members.into_iter().map(member).collect::<Result<Vec<_>, _>>()?;
         let topics = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();
         let assigned_for = AssignableTopics::default();
@@ -777,6 +803,7 @@ impl GroupLeader {
         if self.skips_assignment {
             return Ok(Vec::new());
         }
+
         let assigned = self.assignor.assign(&self.members, &self.assigned_for);
         let encode = |(member_id, partitions): (String, Vec<_>)| {
             let assignment: Bytes = encode_assignment(&partitions)?;
@@ -792,6 +819,7 @@ impl GroupLeader {
         if metadata.cluster().is_bootstrap() {
             return false;
         }
+
         let current = AssignableTopics::of(&self.topics, metadata.cluster());
         if self.members.iter().any(|member| member.rack.is_some()) {
             current != self.assigned_for

@@ -24,6 +24,7 @@ use crate::backoff::{RETRY_MIN, RetrySchedule};
 use crate::client::calls::queue_full;
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, UnsentRequest};
 use crate::cluster::TopicPartition;
+use crate::consumer::fetch_buffer::PartitionPosition;
 use crate::consumer::{
     ConsumerState, FetchId, FetchPosition, PartitionOffsets, RecordOrigin, errors,
 };
@@ -62,6 +63,12 @@ enum CommitRecovery {
     None,
 }
 
+#[derive(Debug)]
+struct CommitFailure {
+    error: Error,
+    recovery: CommitRecovery,
+}
+
 /// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the
 /// order of the calls.
 #[derive(Debug)]
@@ -94,7 +101,7 @@ pub(super) struct CommitManager {
     in_flight: Option<CommitInFlight>,
     retry: RetrySchedule,
     /// The error of the last commit. None after a success.
-    last_error: Option<(Error, CommitRecovery)>,
+    last_error: Option<CommitFailure>,
     /// When the first commit failed since the last success.
     failing_since: Option<Instant>,
     auto_commit_at: Instant,
@@ -138,6 +145,7 @@ impl CommitManager {
                 self.calls.push_back(call);
             }
         }
+
         // Only the lookup of committed offsets needs to know which partitions are being committed,
         // so we check just the partitions that are waiting for such a lookup.
         let group = &mut turn.state.group;
@@ -154,7 +162,7 @@ impl CommitManager {
         while let Some(mut call) = self.calls.pop_front_if(|call| turn.now >= call.deadline) {
             let cause = match (turn.client.metadata.lockout_reason(), &self.last_error) {
                 (Some(reason), _) => reason.to_string(),
-                (None, Some((error, _))) => error.to_string(),
+                (None, Some(last)) => last.error.to_string(),
                 (None, None) => "the coordinator has not answered earlier requests".to_owned(),
             };
             let waited = turn.now - call.called_at;
@@ -168,6 +176,7 @@ impl CommitManager {
         if self.renew_at.take_if(|at| *at <= turn.now).is_some() {
             self.channel.update(|state| state.is_renewal_due = true);
         }
+
         let max_age = self.config.consumer.client.metadata_max_age;
         *self
             .renew_at
@@ -177,27 +186,30 @@ impl CommitManager {
     /// Returns the handled offsets, if auto-commit is due.
     fn take_auto_commit(&mut self, turn: &mut ConsumerTurn<'_>) -> OffsetsToCommit {
         let group = &turn.state.group;
-        if !self.config.auto_commit || turn.now < self.auto_commit_at && group.released.is_none() {
+        // Revoked partitions do not wait for the interval, because the rebalance waits for them.
+        let is_due = turn.now >= self.auto_commit_at || group.released.is_some();
+        if !self.config.auto_commit || !is_due {
             return OffsetsToCommit::new();
         }
+
         // A paused partition is not fetched, so we would not notice if its topic were recreated.
         // Older brokers commit by topic name, and would apply the old offset to the new topic, so
         // we refresh the metadata first (behaviour consumer_84).
         let can_wait = !self.is_closing && group.released.is_none();
-        if !std::mem::take(&mut self.has_requested_metadata)
-            && can_wait
-            && !turn.state.buffer.paused().is_empty()
-        {
+        let has_requested_metadata = std::mem::take(&mut self.has_requested_metadata);
+        if !has_requested_metadata && can_wait && !turn.state.buffer.paused().is_empty() {
             turn.client.metadata.request_update(RefreshReason::Requested);
             self.has_requested_metadata = true;
             self.auto_commit_at = turn.now + REFRESH_TIME;
             return OffsetsToCommit::new();
         }
+
         self.auto_commit_at = if self.is_closing {
             Instant::FAR_FUTURE
         } else {
             turn.now + self.config.auto_commit_interval.max(RETRY_MIN)
         };
+
         // Auto-commit skips its turn rather than overtake a rebalance callback. The lock keeps a
         // callback from beginning, and from storing offsets, before we have read the positions.
         let state = self.channel.lock();
@@ -206,11 +218,12 @@ impl CommitManager {
         }
         let mut handled = turn.state.buffer.positions(PartitionOffsets::committable);
         drop(state);
+
         let metadata = &turn.client.metadata;
         // Skip topics that are missing. Such a topic may be recreated at any moment, and older
         // brokers would apply the offset to the new topic, because they commit by name.
-        handled.retain(|(partition, _, id)| {
-            !is_recreated(partition, *id, metadata)
+        handled.retain(|PartitionPosition { partition, topic_id, .. }| {
+            !is_recreated(partition, *topic_id, metadata)
                 && !metadata.may_be_recreated(&partition.topic)
                 && metadata.missing_topic_answered_at(&partition.topic).is_none()
         });
@@ -237,6 +250,7 @@ impl CommitManager {
                 call.is_subscribed
                     && turn.state.buffer.with_offsets(partition, is_owned) != Some(true)
             };
+
             let foreign = call.offsets.keys().filter(is_foreign).cloned().collect();
             let Some(mut call) = call.without_foreign(foreign) else { continue };
             call.refuse_recreated(|partition, id| {
@@ -245,10 +259,12 @@ impl CommitManager {
             offsets.extend(call.offsets.clone());
             calls.push(call);
         }
+
         // While a topic is missing from the metadata, the waiting offsets may belong to both a
         // deleted topic and its replacement.
-        let mixed =
-            TopicIds::ambiguous(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
+        let mixed = TopicIds::ambiguous(
+            offsets.iter().map(|(partition, next)| (&partition.topic, next.topic_id)),
+        );
         if !mixed.is_empty() {
             offsets.retain(|partition, _| !mixed.contains(&partition.topic));
             for call in &mut calls {
@@ -265,20 +281,25 @@ impl CommitManager {
         let mut offsets =
             if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
         let is_automatic = !offsets.is_empty();
+
         // Take the calls again, because a call that was made before we read these positions must
         // not be sent after them.
         self.take_calls(turn);
         let mut calls = self.merge_calls(&mut offsets, turn);
+
         let group = &mut turn.state.group;
         if offsets.is_empty() {
             calls.iter_mut().for_each(|call| call.complete(|_| None));
             turn.poll_again |= group.released.take().is_some() || !calls.is_empty();
             return;
         }
-        let topic_ids =
-            TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
+
+        let topic_ids = TopicIds::new(
+            offsets.iter().map(|(partition, next)| (&partition.topic, next.topic_id)),
+        );
         let request =
             member_commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
+
         let timeout_at = turn.now + self.config.consumer.client.request_timeout;
         let deadline = calls.iter().map(|call| call.deadline).fold(timeout_at, Instant::min);
         let token = turn.client.submit(
@@ -286,18 +307,16 @@ impl CommitManager {
             UnsentRequest::new(request, deadline),
             turn.now,
         );
-        let member = group.member.clone();
-        let ends_release = group.released.is_some();
-        let was_joining = group.is_joining;
+
         self.in_flight = Some(CommitInFlight {
             token,
-            member,
+            member: group.member.clone(),
             offsets,
             topic_ids,
             calls,
             is_automatic,
-            ends_release,
-            was_joining,
+            ends_release: group.released.is_some(),
+            was_joining: group.is_joining,
         });
     }
 
@@ -318,37 +337,42 @@ impl CommitManager {
             results.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
         {
             turn.client.metadata.request_update(RefreshReason::Stale(code));
-            return self.fail(
-                commit,
-                &errors::offset_refused(partition, code),
-                CommitRecovery::Retry,
-                turn,
-            );
+            let error = errors::offset_refused(partition, code);
+            return self.fail(commit, &error, CommitRecovery::Retry, turn);
         }
+
         let error_of = |partition: &TopicPartition| match results.get(partition) {
             Some(&ErrorCode::NONE) => None,
             Some(&code) => Some(errors::offset_refused(partition, code)),
             None => Some(errors::commit_unconfirmed(partition)),
         };
         for call in &mut commit.calls {
-            for (partition, (offset, topic_id)) in
-                call.offsets.iter().filter(|(of, _)| error_of(of).is_none())
-            {
+            for (partition, OffsetToCommit { offset, topic_id }) in &call.offsets {
+                if error_of(partition).is_some() {
+                    continue;
+                }
                 turn.state.buffer.with_offsets(partition, |offsets| {
                     offsets.commit_confirmed(offset.position(), *topic_id, call.last_id);
                 });
             }
             call.complete(error_of);
         }
+
         match commit.offsets.keys().find_map(error_of) {
             Some(error) if error.code().is_some() && !error.is_retriable() => {
                 self.note_error(&error, CommitRecovery::None, &commit, turn);
             }
             Some(error) => self.note_error(&error, CommitRecovery::NextCommit, &commit, turn),
-            None => (self.last_error, self.failing_since) = (None, None),
+            None => {
+                self.last_error = None;
+                self.failing_since = None;
+            }
         }
+
         self.retry.reset();
-        turn.state.group.released.take_if(|_| commit.ends_release);
+        if commit.ends_release {
+            turn.state.group.released = None;
+        }
     }
 
     /// Logs the first of consecutive errors that no retry follows, and reports commits that keep
@@ -360,14 +384,15 @@ impl CommitManager {
         commit: &CommitInFlight,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        let before = self.last_error.replace((error.clone(), recovery));
-        if recovery != CommitRecovery::Retry && before.is_none_or(|(_, before)| before != recovery)
-        {
+        let before = self.last_error.replace(CommitFailure { error: error.clone(), recovery });
+        let is_repeated = before.is_some_and(|before| before.recovery == recovery);
+        if recovery != CommitRecovery::Retry && !is_repeated {
             tracing::warn!(group = self.config.group_id, %error, "a commit failed");
             if commit.calls.is_empty() && recovery == CommitRecovery::None {
                 self.channel.fail(error.clone());
             }
         }
+
         // A healthy rebalance may wait for its members for minutes.
         if error.code() != Some(ErrorCode::REBALANCE_IN_PROGRESS) {
             let since = *self.failing_since.get_or_insert(turn.now);
@@ -383,6 +408,7 @@ impl CommitManager {
         turn: &mut ConsumerTurn<'_>,
     ) {
         turn.client.note_coordinator_error(&self.config.coordinator(), code);
+
         let group = &mut turn.state.group;
         let is_current = commit.member == group.member;
         let is_member =
@@ -391,27 +417,30 @@ impl CommitManager {
         // new one. A commit that is rejected in this window does not mean that the member has lost
         // its partitions.
         let is_overtaken = is_member && (commit.was_joining || group.is_joining || !is_current);
-        match code {
-            ErrorCode::ILLEGAL_GENERATION | ErrorCode::REBALANCE_IN_PROGRESS if is_overtaken => {
-                code = ErrorCode::REBALANCE_IN_PROGRESS;
-            }
-            _ if is_current
-                && !code.is_retriable()
-                && code != ErrorCode::GROUP_AUTHORIZATION_FAILED =>
-            {
-                group.commit_refusal = Some(code);
-            }
-            _ => {}
+        if is_overtaken
+            && matches!(code, ErrorCode::ILLEGAL_GENERATION | ErrorCode::REBALANCE_IN_PROGRESS)
+        {
+            code = ErrorCode::REBALANCE_IN_PROGRESS;
+        } else if is_current
+            && !code.is_retriable()
+            && code != ErrorCode::GROUP_AUTHORIZATION_FAILED
+        {
+            group.commit_refusal = Some(code);
         }
+
+        // With KIP-848, the next heartbeat brings the new epoch. A member that is giving up its
+        // partitions retries with it, because no later commit would cover their records.
         let gets_new_epoch = code == ErrorCode::STALE_MEMBER_EPOCH
             && self.config.protocol == GroupProtocol::Consumer;
-        let is_retriable = code.is_retriable()
-            || gets_new_epoch && is_member && (group.is_revoking || self.is_closing);
-        let recovery = match code {
-            _ if is_retriable => CommitRecovery::Retry,
-            ErrorCode::GROUP_AUTHORIZATION_FAILED => CommitRecovery::None,
-            _ => CommitRecovery::NextCommit,
+        let is_last_chance = is_member && (group.is_revoking || self.is_closing);
+        let recovery = if code.is_retriable() || (gets_new_epoch && is_last_chance) {
+            CommitRecovery::Retry
+        } else if code == ErrorCode::GROUP_AUTHORIZATION_FAILED {
+            CommitRecovery::None
+        } else {
+            CommitRecovery::NextCommit
         };
+
         self.fail(commit, &errors::commit_refused(&self.config.group_id, code), recovery, turn);
     }
 
@@ -423,18 +452,21 @@ impl CommitManager {
         turn: &mut ConsumerTurn<'_>,
     ) {
         self.note_error(error, recovery, &commit, turn);
+
         let is_retriable = recovery == CommitRecovery::Retry;
         let failed =
             commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
         failed.for_each(|mut call| call.slot.fail(error.clone()));
+        // The calls that are retried go before the newer ones, so that the order is kept.
         commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
+
         if is_retriable {
             self.retry.back_off(turn.client.backoff(), turn.now);
             if commit.is_automatic {
                 self.auto_commit_at = turn.now;
             }
-        } else {
-            turn.state.group.released.take_if(|_| commit.ends_release);
+        } else if commit.ends_release {
+            turn.state.group.released = None;
         }
     }
 }
@@ -469,6 +501,7 @@ impl RequestManager<ConsumerState> for CommitManager {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         self.time_out(turn);
         self.take_calls(turn);
+
         let send_at = self.retry.next_at.max(turn.state.group.epoch_known_at);
         // The membership must see a refusal before the next commit is built.
         if turn.state.group.commit_refusal.is_some() {
@@ -476,21 +509,27 @@ impl RequestManager<ConsumerState> for CommitManager {
         } else if self.in_flight.is_none() && turn.now >= send_at {
             self.commit(turn);
         }
+
         let commit_at = match self.in_flight {
             Some(_) => Instant::FAR_FUTURE,
             None if turn.now < send_at => send_at,
             None => self.auto_commit_at,
         };
-        let poll_at =
-            if turn.now < self.leave_at { commit_at.min(self.leave_at) } else { commit_at };
-        let poll_at = poll_at.min(self.schedule_renewal(turn));
-        self.calls.front().map_or(poll_at, |call| call.deadline.min(poll_at))
+        let mut poll_at = commit_at.min(self.schedule_renewal(turn));
+        if turn.now < self.leave_at {
+            poll_at = poll_at.min(self.leave_at);
+        }
+        if let Some(call) = self.calls.front() {
+            poll_at = poll_at.min(call.deadline);
+        }
+        poll_at
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
         let Some(commit) = self.in_flight.take_if(|commit| commit.token == completion.token) else {
             return bug!("{:?} is not the commit in flight", completion.token);
         };
+
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
             Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {
@@ -503,6 +542,7 @@ impl RequestManager<ConsumerState> for CommitManager {
                 return self.fail(commit, &error, recovery, turn);
             }
         };
+
         match results.values().copied().find(is_of_group) {
             Some(code) => self.handle_refusal(commit, code, turn),
             None => self.complete(commit, &results, turn),
@@ -526,6 +566,7 @@ impl RequestManager<ConsumerState> for CommitManager {
                 None => Instant::FAR_FUTURE,
             };
         }
+
         self.take_calls(turn);
         let must_leave = turn.now >= self.leave_at && turn.state.group.member.has_generation();
         if must_leave && let Some(commit) = &self.in_flight {
@@ -555,6 +596,7 @@ fn member_commit_request(
     let mut request =
         OffsetCommitRequest { group_id: member.group_id.to_string(), ..Default::default() };
     let mut first_version = 0;
+
     if member.has_generation() {
         request.generation_id_or_member_epoch = member.generation;
         request.member_id.clone_from(&member.member_id);
@@ -563,7 +605,8 @@ fn member_commit_request(
             first_version = COMMIT_WITH_EPOCH;
         }
     }
-    let offsets = offsets.iter().map(|(partition, (offset, _))| (partition, offset));
+
+    let offsets = offsets.iter().map(|(partition, next)| (partition, &next.offset));
     commit_request(request, offsets, topic_ids).at_least(first_version)
 }
 
@@ -611,13 +654,19 @@ pub enum CommitMode {
     Async,
 }
 
-/// Offsets to commit, with the ids of the topics that they were read from. An unknown id is
-/// [`Uuid::ZERO`].
-pub(super) type OffsetsToCommit = BTreeMap<TopicPartition, (OffsetAndMetadata, Uuid)>;
+/// An offset with the id of the topic that it was read from.
+#[derive(Clone, Debug)]
+pub(super) struct OffsetToCommit {
+    pub(super) offset: OffsetAndMetadata,
+    /// [`Uuid::ZERO`] if the id is not known.
+    pub(super) topic_id: Uuid,
+}
 
-pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -> OffsetsToCommit {
-    let entry = |(partition, position, topic_id)| {
-        (partition, (OffsetAndMetadata::of_position(position), topic_id))
+pub(super) type OffsetsToCommit = BTreeMap<TopicPartition, OffsetToCommit>;
+
+pub(super) fn to_commit(positions: Vec<PartitionPosition>) -> OffsetsToCommit {
+    let entry = |PartitionPosition { partition, position, topic_id }| {
+        (partition, OffsetToCommit { offset: OffsetAndMetadata::of_position(position), topic_id })
     };
     positions.into_iter().map(entry).collect()
 }
@@ -648,11 +697,13 @@ impl CommitCall {
             slot.complete(Err(errors::commit_not_owned(first)));
             return None;
         }
+
         for partition in foreign {
             let error = errors::commit_not_owned(&partition);
             self.offsets.remove(&partition);
             self.refused.insert(partition, error);
         }
+
         if self.offsets.is_empty() {
             self.complete(|_| None);
             return None;
@@ -662,7 +713,7 @@ impl CommitCall {
 
     fn refuse_recreated(&mut self, is_recreated: impl Fn(&TopicPartition, Uuid) -> bool) {
         for (partition, _) in
-            self.offsets.extract_if(.., |partition, (_, id)| is_recreated(partition, *id))
+            self.offsets.extract_if(.., |partition, next| is_recreated(partition, next.topic_id))
         {
             let error = errors::commit_of_deleted_topic(&partition);
             self.refused.insert(partition, error);
@@ -677,9 +728,10 @@ impl CommitCall {
             .keys()
             .filter_map(|partition| Some((partition.clone(), error_of(partition)?)));
         let mut failed = rejected.chain(std::mem::take(&mut self.refused));
+
         match &mut self.slot {
             CommitSlot::Single(slot) => {
-                slot.complete(failed.next().map_or(Ok(()), |(_, error)| Err(error)))
+                slot.complete(failed.next().map_or(Ok(()), |(_, error)| Err(error)));
             }
             CommitSlot::PerPartition(slot) => slot.complete(Ok(failed.collect())),
         }

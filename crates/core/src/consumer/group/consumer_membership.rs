@@ -104,10 +104,12 @@ impl ConsumerMembership {
         if let Some(leaving) = self.lifecycle.leaving.take() {
             turn.client.cancel(leaving);
         }
+
         turn.state.group.member.member_id.clone_from(&self.member_id);
         turn.state.group.member.generation = JOINING;
         self.reconciliation = Reconciliation::default();
         self.unsent = UnsentFields::ALL;
+
         tracing::info!(group = self.lifecycle.config.group_id, "joining the group");
         self.lifecycle.rebalance.fail("the membership is lost", turn);
         self.lifecycle.begin_rebalance("a consumer joins", turn);
@@ -117,6 +119,7 @@ impl ConsumerMembership {
         if let Some(heartbeat) = self.heartbeat.take() {
             turn.client.cancel(heartbeat);
         }
+
         if self.lifecycle.leaves_permanently() {
             self.lifecycle.send_leave(self.request(LEAVING), turn);
         } else if self.lifecycle.config.group_instance_id.is_some() {
@@ -142,20 +145,23 @@ impl ConsumerMembership {
         if self.heartbeat.is_some() {
             return Instant::FAR_FUTURE;
         }
+
         let is_urgent = self.unsent != UnsentFields::default() || session.needs_heartbeat();
         let due_at = if is_urgent { retry.next_at } else { self.heartbeat_at };
         if turn.now < due_at {
             return due_at;
         }
+
         let mut request = self.request(turn.state.group.member.generation);
-        if turn.now < self.sends_all_until || turn.now >= self.sent_all_at + FULL_HEARTBEAT_INTERVAL
-        {
+        let is_full_heartbeat_due = turn.now >= self.sent_all_at + FULL_HEARTBEAT_INTERVAL;
+        if turn.now < self.sends_all_until || is_full_heartbeat_due {
             self.unsent = UnsentFields::ALL;
         }
         let unsent = std::mem::take(&mut self.unsent);
         if unsent == UnsentFields::ALL {
             self.sent_all_at = turn.now;
         }
+
         if unsent.settings {
             request.rack_id = config.rack();
             request.rebalance_timeout_ms = to_millis(config.max_poll_interval);
@@ -164,10 +170,15 @@ impl ConsumerMembership {
         if unsent.subscription {
             self.has_sent_regex |= topics.broker_regex().is_some();
             request.subscribed_topic_names = Some(topics.allowed_names());
-            request.subscribed_topic_regex =
-                self.has_sent_regex.then(|| topics.broker_regex().unwrap_or_default().to_owned());
+            if self.has_sent_regex {
+                let regex = topics.broker_regex().unwrap_or_default();
+                request.subscribed_topic_regex = Some(regex.to_owned());
+            }
         }
-        request.topic_partitions = unsent.partitions.then(|| self.reconciliation.acknowledged());
+        if unsent.partitions {
+            request.topic_partitions = Some(self.reconciliation.acknowledged());
+        }
+
         let request = UnsentRequest::new(request, turn.now + config.session_timeout);
         self.heartbeat = Some(turn.client.submit(coordinator.clone(), request, turn.now));
         turn.state.group.epoch_known_at = turn.now + EPOCH_TIMEOUT;
@@ -185,16 +196,19 @@ impl ConsumerMembership {
         if !response.error_code.is_stale_coordinator() {
             self.lifecycle.session.stop_timeout();
         }
+
         match response.error_code {
             ErrorCode::NONE => {
                 self.lifecycle.retry.reset();
                 turn.state.group.member.generation = response.member_epoch;
+
                 let interval = Duration::from_millis(
                     u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1),
                 );
                 self.heartbeat_at = turn.now + interval;
                 self.lifecycle.session.set_heartbeat_interval(interval);
                 self.lifecycle.session.note_heartbeat_accepted();
+
                 if let Some(assignment) = response.assignment {
                     let reported = self.reconciliation.reported();
                     self.reconciliation.set_target(assignment);
@@ -234,8 +248,8 @@ impl ConsumerMembership {
                 self.repeat_heartbeat(false, turn);
             }
             code => {
-                self.lifecycle
-                    .fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn);
+                let error = self.lifecycle.refusal(code, response.error_message.as_deref());
+                self.lifecycle.fail(error, turn);
             }
         }
     }
@@ -256,11 +270,13 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
         self.unsent.subscription |=
             self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
+
         // Only the response to a heartbeat shows whether the member is fenced, so one is sent at
         // once (behaviour field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
         }
+
         // The member keeps its epoch. If the coordinator still has the member, it sends the
         // assignment again.
         if self.lifecycle.take_session_timeout(turn.now) {
@@ -268,6 +284,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
             self.unsent = UnsentFields::ALL;
             self.lifecycle.owned.lose(turn);
         }
+
         let sends_heartbeats = loop {
             match self.lifecycle.advance(turn) {
                 LifecycleStep::Wait => break turn.state.group.member.generation > JOINING,
@@ -278,7 +295,8 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
                         self.unsent.partitions = true;
                         self.lifecycle.complete_rebalance(turn);
                     }
-                    let Some((revoked, added)) =
+
+                    let Some(AssignmentChange { revoked, added }) =
                         self.reconciliation.begin(&mut turn.client.metadata, turn.now)
                     else {
                         self.reconciliation.report_unknown_topic(turn);
@@ -289,6 +307,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
                 }
             }
         };
+
         let heartbeat_at =
             if sends_heartbeats { self.send_heartbeat(turn) } else { Instant::FAR_FUTURE };
         self.lifecycle
@@ -305,9 +324,11 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
                 turn,
             );
         }
+
         if self.heartbeat.take_if(|token| *token == completion.token).is_none() {
             return;
         }
+
         turn.state.group.epoch_known_at = Instant::ORIGIN;
         match turn.client.decode::<ConsumerGroupHeartbeatRequest>(&completion, turn.now) {
             Ok(response) => self.handle_heartbeat(response, turn),
@@ -336,6 +357,12 @@ const CALLBACK_BACKOFF: Duration = Duration::from_secs(1);
 /// partitions.
 type IdentifiedPartitions = BTreeSet<(Uuid, TopicPartition)>;
 
+/// The next step from the member's assignment towards the coordinator's.
+struct AssignmentChange {
+    revoked: BTreeSet<TopicPartition>,
+    added: AddedPartitions,
+}
+
 /// The assignment that the coordinator wants, and the one that the member has.
 #[derive(Debug, Default)]
 struct Reconciliation {
@@ -362,22 +389,22 @@ impl Reconciliation {
         self.compared_in = None;
     }
 
-    /// Begins the next change, if one is needed. Returns the partitions to revoke, and those to
-    /// add.
-    fn begin(
-        &mut self,
-        metadata: &mut Metadata,
-        now: Instant,
-    ) -> Option<(BTreeSet<TopicPartition>, AddedPartitions)> {
-        if now < self.retry_at
-            || self.compared_in.replace(metadata.version()) == Some(metadata.version())
-        {
+    /// Begins the next change, if one is needed.
+    fn begin(&mut self, metadata: &mut Metadata, now: Instant) -> Option<AssignmentChange> {
+        if now < self.retry_at {
             return None;
         }
+        let version = metadata.version();
+        if self.compared_in.replace(version) == Some(version) {
+            return None;
+        }
+
         let applied = &self.applied;
+
         // The metadata may lack a topic for a while. That must not revoke its partitions.
         let names: BTreeMap<Uuid, &Arc<str>> =
             applied.iter().map(|(id, partition)| (*id, &partition.topic)).collect();
+
         let mut wanted = IdentifiedPartitions::new();
         let mut is_complete = true;
         let unknown_since = self.unknown_topic.take().map_or(now, |(_, since)| since);
@@ -390,22 +417,22 @@ impl Reconciliation {
                 self.unknown_topic = Some((id, unknown_since));
                 continue;
             };
-            wanted.extend(
-                topic
-                    .partitions
-                    .iter()
-                    .map(|index| (id, TopicPartition::new(Arc::clone(&name), *index))),
-            );
+            for index in &topic.partitions {
+                wanted.insert((id, TopicPartition::new(Arc::clone(&name), *index)));
+            }
         }
-        if wanted == *applied && !(is_complete && self.is_acknowledgement_due) {
+
+        let must_acknowledge = is_complete && self.is_acknowledgement_due;
+        if wanted == *applied && !must_acknowledge {
             return None;
         }
+
         let revoked = applied.difference(&wanted).map(|(_, partition)| partition.clone()).collect();
         let added =
             wanted.difference(applied).map(|(id, partition)| (partition.clone(), *id)).collect();
         self.applying = Some(wanted);
         self.is_acknowledgement_due = false;
-        Some((revoked, added))
+        Some(AssignmentChange { revoked, added })
     }
 
     fn report_unknown_topic(&self, turn: &mut ConsumerTurn<'_>) {
@@ -419,11 +446,14 @@ impl Reconciliation {
     /// was none.
     fn complete(&mut self, owned: &BTreeSet<TopicPartition>, now: Instant) -> bool {
         let Some(mut applied) = self.applying.take() else { return false };
+
+        // The member lacks the partitions whose `assigned` callback has failed.
         if applied.len() > owned.len() {
             applied.retain(|(_, partition)| owned.contains(partition));
             self.retry_at = now + CALLBACK_BACKOFF;
             self.compared_in = None;
         }
+
         self.applied = applied;
         true
     }
@@ -438,14 +468,12 @@ impl Reconciliation {
         // partitions that the member held when it was built, the coordinator would take it as proof
         // that 3 is released, and the partition would have two owners.
         let held = self.applied.iter().chain(self.applying.iter().flatten());
-        let offered = self.target.iter().flat_map(|target| &target.topic_partitions);
-        held.map(|(id, partition)| (*id, partition.partition))
-            .chain(
-                offered.flat_map(|topic| {
-                    topic.partitions.iter().map(|index| (topic.topic_id, *index))
-                }),
-            )
-            .collect()
+        let mut reported: BTreeSet<_> =
+            held.map(|(id, partition)| (*id, partition.partition)).collect();
+        for offered in self.target.iter().flat_map(|target| &target.topic_partitions) {
+            reported.extend(offered.partitions.iter().map(|index| (offered.topic_id, *index)));
+        }
+        reported
     }
 
     /// Returns the [`reported`](Self::reported) partitions for a heartbeat.

@@ -58,6 +58,7 @@ pub fn encode_subscription(member: &GroupMember, assignor: Assignor) -> Result<B
             partitions,
         })
         .collect();
+
     let subscription = ConsumerProtocolSubscription {
         topics: member.topics.iter().map(ToString::to_string).collect(),
         user_data: encode_user_data(member, assignor)?,
@@ -95,6 +96,7 @@ fn encode_user_data(
             )?;
         }
     }
+
     encoder.i32(generation);
     Ok(Some(encoder.finish().concat().into()))
 }
@@ -117,6 +119,7 @@ pub fn decode_subscription(
             topic.partitions.into_iter().map(|id| TopicPartition::new(Arc::clone(&name), id)),
         );
     }
+
     let mut member = GroupMember {
         id,
         instance_id,
@@ -126,12 +129,15 @@ pub fn decode_subscription(
             .filter(|generation| *generation != NO_GENERATION),
         rack: subscription.rack_id,
     };
+
     match (assignor, subscription.user_data) {
         // A member that has released its partitions sends the previous ones here. As in Kafka,
         // invalid data is ignored.
         (Assignor::Sticky, user_data) => {
-            let had = user_data.and_then(|user_data| decode_sticky(user_data).ok());
-            (member.owned, member.generation) = had.unwrap_or_default();
+            let previous = user_data.and_then(|user_data| decode_sticky(user_data).ok());
+            let PreviousAssignment { partitions, generation } = previous.unwrap_or_default();
+            member.owned = partitions;
+            member.generation = generation;
         }
         (Assignor::CooperativeSticky, Some(user_data)) if member.generation.is_none() => {
             let generation =
@@ -143,11 +149,19 @@ pub fn decode_subscription(
     Ok(member)
 }
 
-/// Decodes the previous partitions and their generation. The oldest clients do not send the
-/// generation.
-fn decode_sticky(user_data: Bytes) -> Result<(Vec<TopicPartition>, Option<i32>), DecodeError> {
+/// The user data of the `sticky` assignor.
+#[derive(Default)]
+struct PreviousAssignment {
+    partitions: Vec<TopicPartition>,
+    /// The oldest clients do not send it.
+    generation: Option<i32>,
+}
+
+fn decode_sticky(user_data: Bytes) -> Result<PreviousAssignment, DecodeError> {
     let mut decoder = Decoder::new(user_data);
     decoder.limit_elements(ELEMENTS_MAX);
+
+    // The numbers are the smallest sizes of an element: two lengths for a topic, and one `i32`.
     let topics = decoder.array(false, 6, "StickyAssignor.previous_assignment", |decoder| {
         let topic: Arc<str> = decoder.string(false, "StickyAssignor.topic")?.into();
         let ids = decoder.array(false, 4, "StickyAssignor.partitions", |decoder| {
@@ -155,8 +169,9 @@ fn decode_sticky(user_data: Bytes) -> Result<(Vec<TopicPartition>, Option<i32>),
         })?;
         Ok(ids.into_iter().map(move |id| TopicPartition::new(Arc::clone(&topic), id)))
     })?;
+
     let generation = decoder.i32("StickyAssignor.generation").ok();
-    Ok((topics.into_iter().flatten().collect(), generation))
+    Ok(PreviousAssignment { partitions: topics.into_iter().flatten().collect(), generation })
 }
 
 /// Encodes a member's assignment for SyncGroup.
@@ -183,6 +198,7 @@ pub fn decode_assignment(assignment: &Bytes) -> Result<Vec<TopicPartition>, Deco
     if assignment.is_empty() {
         return Ok(Vec::new());
     }
+
     let assignment = decode::<ConsumerProtocolAssignment>(assignment)?;
     let mut partitions = Vec::new();
     for topic in assignment.assigned_partitions {

@@ -84,7 +84,8 @@ impl PollActivity {
     fn idle_since(&self) -> Option<Instant> {
         match self.stream {
             Some(StreamPoll::Woken(at)) => Some(at),
-            _ => (self.running == 0).then_some(self.ended_at),
+            _ if self.running > 0 => None,
+            _ => Some(self.ended_at),
         }
     }
 }
@@ -197,6 +198,7 @@ impl GroupChannel {
         let result = update(&mut state);
         let waker = state.waker.take();
         drop(state);
+
         waker.into_iter().for_each(Waker::wake);
         result
     }
@@ -217,10 +219,12 @@ impl GroupChannel {
         if self.is_readable(now) {
             return Poll::Ready(());
         }
+
         let mut state = self.lock();
         if state.is_closed || self.is_readable(now) {
             return Poll::Ready(());
         }
+
         if !state.held_readers.iter().any(|held| held.will_wake(cx.waker())) {
             state.held_readers.push(cx.waker().clone());
         }
@@ -243,6 +247,7 @@ impl GroupChannel {
         let selection = state.subscription.selection.clone();
         let version = state.subscription.version;
         drop(state);
+
         let has_returned = self.buffer.select(version, |topic| {
             selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
         });
@@ -274,6 +279,7 @@ impl GroupChannel {
         let mut state = self.lock();
         let has_polled = state.callbacks.running_since().is_none()
             && (state.polls.has_begun || state.polls.idle_since().is_none());
+
         state.is_member = has_polled && state.errors.is_empty() && !state.subscription.is_new;
         state.has_been_member |= state.is_member;
         state.subscription.must_leave = false;
@@ -282,7 +288,10 @@ impl GroupChannel {
     }
 
     pub(super) fn end_membership(&self) {
-        self.update(|state| (state.is_member, state.polls.has_begun) = (false, false));
+        self.update(|state| {
+            state.is_member = false;
+            state.polls.has_begun = false;
+        });
     }
 
     /// Lets the application take records until this time.
@@ -322,6 +331,7 @@ impl GroupChannel {
         let waker = waker.clone();
         state.polls.stream = Some(StreamPoll::Woken(now));
         drop(state);
+
         waker.wake();
     }
 
@@ -334,6 +344,7 @@ impl GroupChannel {
                 .iter()
                 .any(|partition| readers.right(partition) == Some(ReaderPermission::Commit));
         }
+
         let is_being_handled = self.buffer.is_being_handled(partitions);
         state.polls.wakes_driver |= is_being_handled;
         is_being_handled
@@ -360,16 +371,20 @@ impl GroupChannel {
         // topics that it no longer includes.
         self.hide_unsubscribed();
         self.buffer.open(&partitions);
-        self.update(|state| state.readers.as_mut().map(|readers| readers.assign(partitions)));
+        self.update(|state| {
+            if let Some(readers) = &mut state.readers {
+                readers.assign(partitions);
+            }
+        });
     }
 
     /// Stops delivering records of these partitions. Their offsets can still be committed.
     pub(super) fn revoke(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.revoke(partitions);
-        self.lock()
-            .readers
-            .iter_mut()
-            .for_each(|readers| readers.revoke(partitions, ReaderPermission::Commit));
+        if let Some(readers) = &mut self.lock().readers {
+            readers.revoke(partitions, ReaderPermission::Commit);
+        }
+
         self.wake_held_readers();
         self.reader_rights.notify(usize::MAX);
     }
@@ -378,10 +393,10 @@ impl GroupChannel {
     pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.remove(partitions);
         self.lock().released.clear();
-        self.lock()
-            .readers
-            .iter_mut()
-            .for_each(|readers| readers.revoke(partitions, ReaderPermission::Nothing));
+        if let Some(readers) = &mut self.lock().readers {
+            readers.revoke(partitions, ReaderPermission::Nothing);
+        }
+
         self.reader_rights.notify(usize::MAX);
     }
 
@@ -394,6 +409,7 @@ impl GroupChannel {
         let next_at = readers.next_timeout();
         let waker = state.waker.take_if(|_| is_due);
         drop(state);
+
         waker.into_iter().for_each(Waker::wake);
         next_at
     }
@@ -457,10 +473,8 @@ impl PartitionReaders {
         for partition in partitions {
             self.assigned.remove(partition);
             self.waiting.remove(partition);
-            if let Some(reader) = self
-                .readers
-                .get_mut(partition)
-                .filter(|reader| **reader != ReaderPermission::Nothing)
+            if let Some(reader) = self.readers.get_mut(partition)
+                && *reader != ReaderPermission::Nothing
             {
                 *reader = right;
             }

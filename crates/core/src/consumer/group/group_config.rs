@@ -40,7 +40,8 @@ settings! {
     "group.instance.id" group_instance_id: Option<String> = None, OPTIONAL_TEXT;
     /// The assignors that this member supports, in order of preference. The coordinator chooses one
     /// that all members support.
-    "partition.assignment.strategy" assignors: Vec<Assignor> = vec![Assignor::Range, Assignor::CooperativeSticky], ASSIGNORS;
+    "partition.assignment.strategy" assignors: Vec<Assignor> =
+        vec![Assignor::Range, Assignor::CooperativeSticky], ASSIGNORS;
     /// The coordinator removes a member that has sent no heartbeat for this time.
     "session.timeout.ms" session_timeout: Duration = Duration::from_secs(45), millis(0..);
     /// The pause between two heartbeats.
@@ -75,13 +76,17 @@ fn parse_assignors(value: &str) -> Option<Vec<Assignor>> {
     let mut assignors = Vec::new();
     for name in value.split(',').map(str::trim) {
         let assignor = match name.strip_prefix("org.apache.kafka.clients.consumer.") {
-            Some("RangeAssignor") => Some(Assignor::Range),
-            Some("RoundRobinAssignor") => Some(Assignor::RoundRobin),
-            Some("StickyAssignor") => Some(Assignor::Sticky),
-            Some("CooperativeStickyAssignor") => Some(Assignor::CooperativeSticky),
-            _ => Assignor::from_name(name),
+            Some("RangeAssignor") => Assignor::Range,
+            Some("RoundRobinAssignor") => Assignor::RoundRobin,
+            Some("StickyAssignor") => Assignor::Sticky,
+            Some("CooperativeStickyAssignor") => Assignor::CooperativeSticky,
+            _ => Assignor::from_name(name)?,
         };
-        assignors.push(assignor.filter(|assignor| !assignors.contains(assignor))?);
+
+        if assignors.contains(&assignor) {
+            return None;
+        }
+        assignors.push(assignor);
     }
     Some(assignors)
 }
@@ -97,8 +102,9 @@ impl GroupConfig {
     /// Whether a setting that only the classic protocol uses differs from its default.
     fn has_classic_settings(&self) -> bool {
         let Self { assignors, session_timeout, heartbeat_interval, .. } = Self::default();
-        (&self.assignors, self.session_timeout, self.heartbeat_interval)
-            != (&assignors, session_timeout, heartbeat_interval)
+        self.assignors != assignors
+            || self.session_timeout != session_timeout
+            || self.heartbeat_interval != heartbeat_interval
     }
 
     /// client.rack, if the consumer has one.

@@ -9,7 +9,9 @@ use milena_protocol::Uuid;
 
 use super::callback_state::CallbackId;
 use super::classic_membership::ClassicMembership;
-use super::commit_manager::{CommitCall, CommitManager, CommitSlot, OffsetsToCommit, to_commit};
+use super::commit_manager::{
+    CommitCall, CommitManager, CommitSlot, OffsetToCommit, OffsetsToCommit, to_commit,
+};
 use super::consumer_membership::ConsumerMembership;
 use super::group_channel::{
     ChannelState, GroupChannel, PartitionReaders, ReaderPermission, StreamPoll,
@@ -22,6 +24,7 @@ use super::{
 };
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
+use crate::consumer::fetch_buffer::PartitionPosition;
 use crate::consumer::processing::{ProcessorState, ProcessorWatch, StatusReport};
 use crate::consumer::{
     CommitTrigger, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling,
@@ -73,19 +76,23 @@ impl ConsumerEngine {
         let has_default_reset = config.consumer.offset_reset.is_none();
         config.consumer.offset_reset.get_or_insert(OffsetReset::Latest);
         let config = Arc::new(config);
+
         let member = GroupMetadata {
             group_id: config.group_id.as_str().into(),
             instance_id: config.group_instance_id.clone(),
             ..Default::default()
         };
         let state = MemberState { member: member.clone(), has_default_reset, ..Default::default() };
+
         Self::with_group(&config.consumer, state, clock, seed, now, |engine, consumer| {
             if !config.auto_offset_store {
                 consumer.buffer.convert(Handling::Store);
             }
+
             let channel = Arc::new(GroupChannel::new(&consumer.buffer, member));
             let (commits, new_commits) = CallQueue::new(consumer.client().signal());
             let (lookups, new_lookups) = CallQueue::new(consumer.client().signal());
+
             let engine = engine
                 .with(CommitManager::new(&config, &channel, new_commits))
                 .with(OffsetFetchManager::new(&config, new_lookups));
@@ -95,6 +102,7 @@ impl ConsumerEngine {
                     engine.with(ConsumerMembership::new(&config, &channel, seed))
                 }
             };
+
             let config = Arc::clone(&config);
             (engine, GroupHandle { consumer, channel, commits, lookups, config, callback: None })
         })
@@ -132,6 +140,7 @@ impl GroupHandle {
         state.subscription.version += 1;
         state.polls.has_begun = false;
         drop(state);
+
         self.channel.hide_unsubscribed();
         self.driver().notify();
     }
@@ -230,6 +239,7 @@ impl GroupHandle {
     /// partition, if a partition reader polls.
     pub fn begin_poll(&self, of: Option<&TopicPartition>) {
         self.consumer.buffer.mark_handled(of);
+
         let mut state = self.channel.lock();
         state.polls.running += 1;
         state.polls.has_begun = true;
@@ -289,6 +299,7 @@ impl GroupHandle {
         if let ready @ Poll::Ready(_) = self.poll_membership(cx) {
             return ready;
         }
+
         ready!(self.poll_readable(cx, now));
         match self.consumer.poll_next(cx) {
             Poll::Ready(Some(outcome)) => Poll::Ready(Some(GroupEvent::Fetched(outcome))),
@@ -324,6 +335,7 @@ impl GroupHandle {
         if let Some(error) = state.take_error() {
             return Poll::Ready(Some(GroupEvent::Failed(error)));
         }
+
         state.waker = Some(cx.waker().clone());
         Poll::Pending
     }
@@ -381,6 +393,7 @@ impl GroupHandle {
                 state.released.extend(partitions.iter().cloned());
             }
         }
+
         drop(state);
         self.driver().notify();
     }
@@ -412,6 +425,7 @@ impl GroupHandle {
         if let Some(partition) = state.readers.get_or_insert_default().start_reader() {
             return Poll::Ready(Some(Ok(partition)));
         }
+
         state.waker = Some(cx.waker().clone());
         Poll::Pending
     }
@@ -430,6 +444,7 @@ impl GroupHandle {
         if self.channel.lock().reader_right(partition) != Some(ReaderPermission::Read) {
             return Poll::Ready(None);
         }
+
         ready!(readable);
         self.consumer.poll_batches(Some(partition), cx)
     }
@@ -437,10 +452,10 @@ impl GroupHandle {
     /// Returns what the reader of a partition may do now.
     pub fn reader_right(&self, partition: &TopicPartition) -> ReaderPermission {
         let state = self.channel.lock();
-        state
-            .reader_right(partition)
-            .filter(|_| !state.is_closed)
-            .unwrap_or(ReaderPermission::Nothing)
+        if state.is_closed {
+            return ReaderPermission::Nothing;
+        }
+        state.reader_right(partition).unwrap_or(ReaderPermission::Nothing)
     }
 
     /// Returns a future that completes when a reader of any partition is no longer allowed to read
@@ -502,7 +517,11 @@ impl GroupHandle {
             let state = self.channel.lock();
             let mut call =
                 self.new_commit(CommitSlot::PerPartition(slot), CommitMode::Sync, &state, now)?;
-            self.check_handling(true).map_err(|error| call.slot.fail(error)).ok()?;
+            if let Err(error) = self.check_handling(true) {
+                call.slot.fail(error);
+                return None;
+            }
+
             let foreign = offsets
                 .extract_if(.., |partition, (_, origin)| !self.owns(partition, *origin, &state));
             let foreign = foreign.map(|(partition, _)| partition).collect();
@@ -521,8 +540,16 @@ impl GroupHandle {
         self.commits.submit(|slot| {
             let state = self.channel.lock();
             let mut call = self.new_commit(CommitSlot::Single(slot), mode, &state, now)?;
-            call.offsets = offsets(&state).map_err(|error| call.slot.fail(error)).ok()?;
-            Some(call)
+            match offsets(&state) {
+                Ok(offsets) => {
+                    call.offsets = offsets;
+                    Some(call)
+                }
+                Err(error) => {
+                    call.slot.fail(error);
+                    None
+                }
+            }
         })
     }
 
@@ -536,7 +563,11 @@ impl GroupHandle {
         now: Instant,
     ) -> Option<CommitCall> {
         let last_id = self.consumer.buffer.last_id();
-        state.callbacks.check_commit(self.callback).map_err(|error| slot.fail(error)).ok()?;
+        if let Err(error) = state.callbacks.check_commit(self.callback) {
+            slot.fail(error);
+            return None;
+        }
+
         Some(CommitCall {
             offsets: OffsetsToCommit::new(),
             refused: CommitErrors::new(),
@@ -552,29 +583,36 @@ impl GroupHandle {
     /// Refuses a commit that could skip the records of an aborted transaction, or a record whose
     /// handler is still running.
     fn check_handling(&self, names_offsets: bool) -> Result<()> {
-        match (self.consumer.buffer.handling(), names_offsets) {
-            (handling @ Handling::Transaction, _) | (handling @ Handling::Processor, true) => {
-                Err(errors::wrong_handling("commit these offsets", handling))
-            }
-            _ => Ok(()),
+        let handling = self.consumer.buffer.handling();
+        let is_refused =
+            handling == Handling::Transaction || (handling == Handling::Processor && names_offsets);
+        if is_refused {
+            return Err(errors::wrong_handling("commit these offsets", handling));
         }
+        Ok(())
     }
 
     fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit> {
         let buffer = &self.consumer.buffer;
         self.check_handling(matches!(scope, CommitScope::Offsets(_) | CommitScope::Records(_)))?;
-        let begin_polled =
-            |partition: &TopicPartition, offsets: &mut PartitionOffsets, is_reader: bool| {
-                let position =
-                    if is_reader { offsets.committable_by_reader() } else { offsets.committable() };
-                let position = position.filter(|_| !state.released.contains(partition))?;
-                let topic_id = offsets.origin().topic_id;
-                offsets.commit_sent(position, topic_id);
-                Some((partition.clone(), position, topic_id))
-            };
+
+        let begin_polled = |partition: &TopicPartition,
+                            offsets: &mut PartitionOffsets,
+                            is_reader: bool| {
+            let position =
+                if is_reader { offsets.committable_by_reader() } else { offsets.committable() }?;
+            if state.released.contains(partition) {
+                return None;
+            }
+
+            let topic_id = offsets.origin().topic_id;
+            offsets.commit_sent(position, topic_id);
+            Some(PartitionPosition { partition: partition.clone(), position, topic_id })
+        };
         let has_old_reader = |partition: &TopicPartition| {
             state.reader_right(partition) == Some(ReaderPermission::Nothing)
         };
+
         let offsets: RecordOffsets = match scope {
             CommitScope::All => {
                 if let Some(RebalanceEvent::Lost(lost)) = state.events.front()
@@ -601,6 +639,7 @@ impl GroupHandle {
                 .collect(),
             CommitScope::Records(offsets) => offsets,
         };
+
         match offsets.iter().find(|(partition, (_, origin))| !self.owns(partition, *origin, state))
         {
             Some((foreign, _)) => Err(errors::commit_not_owned(foreign)),
@@ -620,21 +659,23 @@ impl GroupHandle {
     /// Notes that these offsets are being committed, and adds their leader epochs and topic ids.
     fn begin_commit_of(&self, offsets: RecordOffsets) -> OffsetsToCommit {
         let buffer = &self.consumer.buffer;
-        let begin = |(partition, (mut offset, origin)): (
-            TopicPartition,
-            (OffsetAndMetadata, RecordOrigin),
-        )| {
+        let mut to_commit = OffsetsToCommit::new();
+
+        for (partition, (mut offset, origin)) in offsets {
             // Without an epoch, the next member cannot notice a truncated log (behaviour field_32).
             offset.leader_epoch =
                 offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
+
             let topic_id = buffer.with_offsets(&partition, |offsets| {
                 let topic_id = offsets.topic_id_of(offset.offset, origin);
                 offsets.commit_sent(offset.position(), topic_id);
                 topic_id
             });
-            (partition, (offset, topic_id.unwrap_or(origin.topic_id)))
-        };
-        offsets.into_iter().map(begin).collect()
+            let topic_id = topic_id.unwrap_or(origin.topic_id);
+            to_commit.insert(partition, OffsetToCommit { offset, topic_id });
+        }
+
+        to_commit
     }
 
     /// Asks the coordinator for the committed offsets of these partitions, within
@@ -656,7 +697,9 @@ impl GroupHandle {
         // before but not handled, so rewind and deliver them to the processor. A `TransactSession`
         // rewinds before each poll anyway.
         if handling == Handling::Processor {
-            for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
+            for PartitionPosition { partition, .. } in
+                buffer.positions(PartitionOffsets::uncommitted)
+            {
                 buffer.rewind(&partition, true);
                 self.driver().notify();
             }
@@ -733,17 +776,20 @@ impl GroupHandle {
         let may_commit = state.events.is_empty()
             && (!is_subscribed || state.member.has_generation())
             && state.callbacks.check_commit(self.callback).is_ok();
-        may_commit
-            && !(self.unsaved_starts().is_empty() && self.offsets_to_renew(&state).is_empty())
+        if !may_commit {
+            return false;
+        }
+
+        !self.unsaved_starts().is_empty() || !self.offsets_to_renew(&state).is_empty()
     }
 
     /// Returns the start offsets that a transaction must commit. Recreated topics are skipped,
     /// because their commit would fail.
-    fn unsaved_starts(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+    fn unsaved_starts(&self) -> Vec<PartitionPosition> {
         let depends_on_time = self.config.consumer.reset_depends_on_time();
         let mut starts =
             self.consumer.buffer.positions(|offsets| offsets.unsaved_start(depends_on_time));
-        starts.retain(|(partition, _, id)| {
+        starts.retain(|PartitionPosition { partition, topic_id: id, .. }| {
             let current = self.consumer.metadata().view().cluster.topic_id(&partition.topic);
             id.is_zero() || current.is_none_or(|current| current.is_zero() || current == *id)
         });
@@ -752,18 +798,24 @@ impl GroupHandle {
 
     /// Returns the unchanged offsets to commit again. Deleted and recreated topics are skipped,
     /// because their commit would fail.
-    fn offsets_to_renew(&self, state: &ChannelState) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
+    fn offsets_to_renew(&self, state: &ChannelState) -> Vec<PartitionPosition> {
         if !state.is_renewal_due {
             return Vec::new();
         }
+
         let mut offsets = self.consumer.buffer.collect(|partition, buffered| {
             // Renew only partitions that are being fetched. For the others, we would not notice in
             // time that their topic was recreated, and older brokers would apply the old offset to
             // the new topic.
-            let position = buffered.offsets().renewable().filter(|_| buffered.is_fetched())?;
-            Some((partition.clone(), position, buffered.offsets().origin().topic_id))
+            let position = buffered.offsets().renewable()?;
+            if !buffered.is_fetched() {
+                return None;
+            }
+            let topic_id = buffered.offsets().origin().topic_id;
+            Some(PartitionPosition { partition: partition.clone(), position, topic_id })
         });
-        offsets.retain(|(partition, _, id)| {
+
+        offsets.retain(|PartitionPosition { partition, topic_id: id, .. }| {
             let view = self.consumer.metadata().view();
             view.cluster
                 .topic(&partition.topic)
@@ -785,6 +837,7 @@ impl GroupHandle {
                 "offsets in a transaction need `enable.auto.commit=false`",
             ));
         }
+
         let mut state = self.channel.lock();
         let buffer = Arc::clone(&self.consumer.buffer);
         // The positions include the last poll of each reader, and other tasks may still work on
@@ -795,61 +848,63 @@ impl GroupHandle {
                  readers may not have handled their records",
             ));
         }
+
         if let Err(error) = state.callbacks.check_commit(self.callback) {
             return Err(TransactionFailure::temporary(format!(
                 "it cannot take the consumer's offsets before a poll has returned the result of \
                  the rebalance listener: {error}"
             )));
         }
+
         let owned_since = buffer.last_id();
         let mut positions = buffer.positions(PartitionOffsets::uncommitted);
         positions.extend(self.unsaved_starts());
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
-        if !is_subscribed || state.member.has_generation() {
+        let may_commit = !is_subscribed || state.member.has_generation();
+        if may_commit {
             // Each renewal is attempted in one transaction only, so an offset that the coordinator
             // rejects cannot block the other partitions.
             positions.extend(self.offsets_to_renew(&state));
             state.is_renewal_due = false;
         }
-        positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
+
+        positions.sort_by(|a, b| a.partition.cmp(&b.partition));
+
         // Refuse offsets while the member has no generation. The coordinator would accept offsets
         // without a generation from any consumer.
-        let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
-        if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone()))
-        {
-            let text = format!(
-                "the offset commit failed, because the consumer has lost {lost}; if its work \
-                 takes longer than `max.poll.interval.ms`, raise that, or lower \
-                 `max.poll.records`"
-            );
-            return Err(TransactionFailure {
-                partition: Some(lost),
-                ..TransactionFailure::temporary(text)
-            });
+        if let Some(lost) = buffer.take_loss() {
+            return Err(partition_lost(lost));
         }
+        if !may_commit && let Some(unowned) = positions.first() {
+            return Err(partition_lost(unowned.partition.clone()));
+        }
+
         let member = if is_subscribed { state.member.clone() } else { GroupMetadata::default() };
-        let offsets = positions.into_iter().map(|(partition, position, topic_id)| ConsumedOffset {
-            partition,
-            topic_id,
-            offset: position.offset,
-            leader_epoch: position.offset_epoch,
+        let offsets = positions.into_iter().map(|next| ConsumedOffset {
+            partition: next.partition,
+            topic_id: next.topic_id,
+            offset: next.position.offset,
+            leader_epoch: next.position.offset_epoch,
             metadata: String::new(),
         });
+
         let driver = Arc::clone(self.consumer.client().signal());
         let on_commit = move |offsets: &[ConsumedOffset]| {
             for consumed in offsets {
                 let position =
                     FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
-                if buffer.confirm_transaction(
+                let has_sought = buffer.confirm_transaction(
                     &consumed.partition,
                     position,
                     consumed.topic_id,
                     owned_since,
-                ) {
+                );
+                if has_sought {
                     driver.notify();
                 }
             }
         };
+
         let offsets = TransactionOffsets {
             group_id: Arc::clone(&state.member.group_id),
             generation: member.generation,
@@ -859,7 +914,10 @@ impl GroupHandle {
             on_commit: Box::new(on_commit),
             consumer_metadata: Some(self.consumer.metadata().clone()),
         };
-        offsets.recreation_failure().map_or(Ok(offsets), Err)
+        match offsets.recreation_failure() {
+            Some(failure) => Err(failure),
+            None => Ok(offsets),
+        }
     }
 
     /// Moves all partitions back to their last commit, or to where the consumer has started them.
@@ -882,13 +940,23 @@ impl GroupHandle {
     pub(super) fn rewind_uncommitted(&self) -> Option<Error> {
         let mut discarded_seek = None;
         let buffer = &self.consumer.buffer;
-        for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
+        for PartitionPosition { partition, .. } in buffer.positions(PartitionOffsets::uncommitted) {
             if buffer.rewind(&partition, self.config.auto_commit).is_some() {
                 discarded_seek = Some(errors::seek_aborted(&partition));
             }
             self.driver().notify();
         }
+
         buffer.take_loss();
         discarded_seek
     }
+}
+
+/// The failure of a transaction with records of a partition that another member may own by now.
+fn partition_lost(lost: TopicPartition) -> TransactionFailure {
+    let text = format!(
+        "the offset commit failed, because the consumer has lost {lost}; if its work takes longer \
+         than `max.poll.interval.ms`, raise that, or lower `max.poll.records`"
+    );
+    TransactionFailure { partition: Some(lost), ..TransactionFailure::temporary(text) }
 }

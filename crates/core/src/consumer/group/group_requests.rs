@@ -74,7 +74,14 @@ pub(super) struct Heartbeats {
     interval: Duration,
     session_timeout: Duration,
     next_at: Instant,
-    in_flight: Option<(RequestToken, GroupMetadata)>,
+    in_flight: Option<HeartbeatInFlight>,
+}
+
+#[derive(Debug)]
+struct HeartbeatInFlight {
+    token: RequestToken,
+    /// The member id and generation that the request has.
+    member: GroupMetadata,
 }
 
 impl Heartbeats {
@@ -103,6 +110,7 @@ impl Heartbeats {
         if now < self.next_at && !session.needs_heartbeat() {
             return self.next_at;
         }
+
         let request = HeartbeatRequest {
             group_id: member.group_id.to_string(),
             generation_id: member.generation,
@@ -114,8 +122,9 @@ impl Heartbeats {
             may_repeat: true,
             ..UnsentRequest::new(request, now + self.session_timeout)
         };
+
         let token = client.submit(coordinator.clone(), request, now);
-        self.in_flight = Some((token, member.clone()));
+        self.in_flight = Some(HeartbeatInFlight { token, member: member.clone() });
         session.note_heartbeat_sent();
         self.restart(now);
         Instant::FAR_FUTURE
@@ -127,18 +136,18 @@ impl Heartbeats {
 
     /// Whether this request is the heartbeat in flight.
     pub(super) fn is_in_flight(&self, token: RequestToken) -> bool {
-        self.in_flight.as_ref().is_some_and(|(in_flight, _)| *in_flight == token)
+        self.in_flight.as_ref().is_some_and(|heartbeat| heartbeat.token == token)
     }
 
     /// Ends the heartbeat in flight. Returns the membership that it was sent for.
     pub(super) fn end(&mut self) -> Option<GroupMetadata> {
-        self.in_flight.take().map(|(_, member)| member)
+        self.in_flight.take().map(|heartbeat| heartbeat.member)
     }
 
     /// Cancels the heartbeat in flight, because its membership has ended.
     pub(super) fn cancel(&mut self, client: &mut ClientCore) {
-        if let Some((token, _)) = self.in_flight.take() {
-            client.cancel(token);
+        if let Some(heartbeat) = self.in_flight.take() {
+            client.cancel(heartbeat.token);
         }
     }
 }

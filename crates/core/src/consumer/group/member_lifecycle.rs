@@ -1,4 +1,5 @@
-//! [`MemberLifecycle`]: the part of a membership that both protocols have. Kafka: `AbstractMembershipManager`.
+//! [`MemberLifecycle`]: the part of a membership that both protocols have. Kafka:
+//! `AbstractMembershipManager`.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use milena_protocol::{ErrorCode, Request};
 use tracing::Span;
 
 use super::group_channel::GroupChannel;
-use super::member_session::MemberSession;
+use super::member_session::{MemberSession, SessionTimes};
 use super::owned_partitions::OwnedPartitions;
 use super::rebalance_loop::RebalanceLoop;
 use super::subscribed_topics::SubscribedTopics;
@@ -102,6 +103,7 @@ impl MemberLifecycle {
             }
             return LifecycleStep::Wait;
         }
+
         if turn.now >= self.wake_stream_at {
             self.wake_stream_at = turn.now + self.config.max_poll_interval / STREAM_WAKES;
             self.channel.wake_stream(turn.now);
@@ -111,10 +113,12 @@ impl MemberLifecycle {
             self.channel.lock().polls.is_overdue = true;
             return LifecycleStep::Leave("max.poll.interval.ms is over");
         }
+
         // The application must also release lost partitions before the member joins again.
         if !self.owned.advance(turn) || self.channel.has_events() {
             return LifecycleStep::Wait;
         }
+
         if !self.channel.lock().subscription.must_leave {
             return LifecycleStep::Proceed;
         }
@@ -172,6 +176,7 @@ impl MemberLifecycle {
             "the client was suspended for {gap:?}: records are held back until the coordinator \
              accepts a heartbeat"
         );
+
         self.channel.allow_reading(Instant::ORIGIN, turn.now);
         turn.state.buffer.take_back_streamed();
     }
@@ -182,6 +187,7 @@ impl MemberLifecycle {
         if now < self.session.timeout_at() {
             return false;
         }
+
         self.session.expire();
         let has_partitions = !self.owned.get().is_empty();
         if has_partitions {
@@ -201,6 +207,7 @@ impl MemberLifecycle {
     /// Shows the results of a turn to the application. Returns when the next turn is due.
     pub(super) fn end_turn(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         self.channel.publish(&turn.state.group.member);
+
         // The application may hold records of lost partitions until it has run their callback.
         let is_in_group = self.is_member() || self.channel.has_events();
         self.session.note_connections(
@@ -208,23 +215,24 @@ impl MemberLifecycle {
             &self.config,
             turn.now,
         );
-        let (readable_until, session_turn_at) = self.session.end_turn(is_in_group, turn.now);
+        let SessionTimes { readable_until, next_turn_at } =
+            self.session.end_turn(is_in_group, turn.now);
         self.channel.allow_reading(readable_until, turn.now);
+
         let always = [
             self.topics.touch_at(),
             self.retry.next_at,
-            session_turn_at,
+            next_turn_at,
             self.wake_stream_at,
             self.channel.replace_readers(turn.now),
             self.check_processor(turn),
         ];
-        let of_member =
-            self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
-        always
-            .into_iter()
-            .filter(|at| *at > turn.now)
-            .chain(of_member)
-            .fold(Instant::FAR_FUTURE, Instant::min)
+        let mut poll_at =
+            always.into_iter().filter(|at| *at > turn.now).fold(Instant::FAR_FUTURE, Instant::min);
+        if self.is_member() {
+            poll_at = poll_at.min(self.poll_deadline(turn.now)).min(self.owned.next_timeout());
+        }
+        poll_at
     }
 
     /// Whether the coordinator must remove the member when it leaves. Otherwise the member keeps
@@ -281,6 +289,7 @@ impl MemberLifecycle {
         self.rebalance.fail("the membership has ended", turn);
         turn.state.group.member.generation = -1;
         self.channel.publish(&turn.state.group.member);
+
         self.owned.lose(turn);
         self.session.stop_timeout();
         self.channel.end_membership();
@@ -351,27 +360,35 @@ impl MemberLifecycle {
 
 /// The start and the span of the rebalance in progress. Kafka: `RebalanceMetricsManager`.
 #[derive(Debug, Default)]
-pub(super) struct RebalanceMetrics(Option<(Instant, Span)>);
+pub(super) struct RebalanceMetrics(Option<RunningRebalance>);
+
+#[derive(Debug)]
+struct RunningRebalance {
+    began_at: Instant,
+    span: Span,
+}
 
 impl RebalanceMetrics {
     fn begin(&mut self, reason: &str, turn: &ConsumerTurn<'_>) {
         let group = &*turn.state.group.member.group_id;
         self.0.get_or_insert_with(|| {
-            (turn.now, tracing::info_span!(parent: None, "rebalance", group, reason))
+            let span = tracing::info_span!(parent: None, "rebalance", group, reason);
+            RunningRebalance { began_at: turn.now, span }
         });
     }
 
     fn complete(&mut self, turn: &ConsumerTurn<'_>) {
-        let Some((began_at, span)) = self.0.take() else { return };
+        let Some(RunningRebalance { began_at, span }) = self.0.take() else { return };
         let member = &turn.state.group.member;
         tracing::debug!(parent: &span, generation = member.generation, "the rebalance is complete");
+
         let mut sensors = turn.client.network.metrics().lock();
         sensors.client().time(SensorId::Rebalances, turn.now - began_at);
         sensors.describe_client("group_member_id", &member.member_id);
     }
 
     pub(super) fn fail(&mut self, reason: &str, turn: &ConsumerTurn<'_>) {
-        let Some((_, span)) = self.0.take() else { return };
+        let Some(RunningRebalance { span, .. }) = self.0.take() else { return };
         tracing::debug!(parent: &span, reason, "the rebalance failed");
         turn.client.network.metrics().lock().client().record(SensorId::FailedRebalances, 1.0);
     }

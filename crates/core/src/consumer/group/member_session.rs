@@ -33,6 +33,13 @@ enum OutageCheck {
     HoldsRecordsUntil(Instant),
 }
 
+/// What follows from the session at the end of a turn of the driver.
+pub(super) struct SessionTimes {
+    /// Until this time, the application may take records even if no other turn follows.
+    pub(super) readable_until: Instant,
+    pub(super) next_turn_at: Instant,
+}
+
 /// Notices the three ways in which a session ends without a word from the coordinator.
 ///
 /// If heartbeats have no response, the member loses its partitions (behaviour consumer_39). That
@@ -134,24 +141,34 @@ impl MemberSession {
     /// Returns the time since the last turn, if it was long enough to suggest that the process was
     /// frozen.
     pub(super) fn begin_turn(&mut self, now: Instant) -> Option<Duration> {
-        let gap = Some(now - self.last_turn.take()?).filter(|gap| *gap >= self.freeze_time)?;
+        let gap = now - self.last_turn.take()?;
+        if gap < self.freeze_time {
+            return None;
+        }
+
         self.check = FreezeCheck::Due;
         Some(gap)
     }
 
-    /// Returns until when the application may take records if no other turn follows, and when the
-    /// next turn is due.
-    pub(super) fn end_turn(&mut self, is_in_group: bool, now: Instant) -> (Instant, Instant) {
+    pub(super) fn end_turn(&mut self, is_in_group: bool, now: Instant) -> SessionTimes {
         if !is_in_group {
             self.last_turn = None;
             self.check = FreezeCheck::None;
-            return (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
+            return SessionTimes {
+                readable_until: Instant::FAR_FUTURE,
+                next_turn_at: Instant::FAR_FUTURE,
+            };
         }
+
         self.last_turn = Some(now);
         let turn_at = (now + self.freeze_time / 2).min(self.timeout_at());
         if let OutageCheck::HoldsRecordsUntil(until) = self.outage {
-            return (Instant::ORIGIN, turn_at.min(until));
+            return SessionTimes {
+                readable_until: Instant::ORIGIN,
+                next_turn_at: turn_at.min(until),
+            };
         }
+
         // The permission to read is a lease that each turn renews, rather than a flag that the
         // driver clears. Suppose that the process is frozen for a minute, and the group gives its
         // partitions to another member. When the process wakes up, the application's thread may run
@@ -160,7 +177,10 @@ impl MemberSession {
         // runs first.
         let readable_until =
             if self.check == FreezeCheck::None { now + self.freeze_time } else { Instant::ORIGIN };
-        (readable_until.min(self.timeout_at()), turn_at)
+        SessionTimes {
+            readable_until: readable_until.min(self.timeout_at()),
+            next_turn_at: turn_at,
+        }
     }
 
     /// Whether records wait for a heartbeat that is not sent yet.

@@ -1,4 +1,5 @@
-//! [`MemberState`]: the state that the managers of a member share, with its identity and the topics that it selects.
+//! [`MemberState`]: the state that the managers of a member share, with its identity and the topics
+//! that it selects.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::OffsetFetchRequest;
+use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
 use crate::backoff::RetrySchedule;
@@ -75,36 +75,37 @@ impl OffsetFetchManager {
             .unpositioned
             .extract_if(.., |partition| !group.committing.contains(partition))
             .collect();
-        let with_id = |partition| {
-            let known = subscription
-                .get(&partition)
-                .filter(|known| known.state == FetchState::AwaitCommitted)?;
-            Some((partition, known.id))
-        };
-        let partitions: BTreeMap<TopicPartition, FetchId> =
-            due.into_iter().filter_map(with_id).collect();
+        let mut partitions = BTreeMap::new();
+        for partition in due {
+            if let Some(known) = subscription.get(&partition)
+                && known.state == FetchState::AwaitCommitted
+            {
+                partitions.insert(partition, known.id);
+            }
+        }
         if partitions.is_empty() {
             return;
         }
+
         let cluster = turn.client.metadata.cluster();
         let topics = partitions.keys().filter_map(|partition| {
-            Some((
-                &partition.topic,
-                subscription.get(partition)?.wanted_topic_id(&partition.topic, cluster),
-            ))
+            let topic_id = subscription.get(partition)?.wanted_topic_id(&partition.topic, cluster);
+            Some((&partition.topic, topic_id))
         });
         let topic_ids = TopicIds::new(topics);
-        let member = Some(&group.member)
-            .filter(|member| {
-                self.config.protocol == GroupProtocol::Consumer && member.has_generation()
-            })
-            .map(|member| (member.member_id.as_str(), member.generation));
+
+        // Only a KIP-848 coordinator checks the member id and epoch of this request.
+        let names_member =
+            self.config.protocol == GroupProtocol::Consumer && group.member.has_generation();
+        let member =
+            names_member.then_some((group.member.member_id.as_str(), group.member.generation));
         let request = FetchOffsets::of_partitions(
             &self.config.group_id,
             member,
             partitions.keys(),
             &topic_ids,
         );
+
         let token = self.submit(request, Instant::FAR_FUTURE, turn);
         self.lookup = Some(PositionLookup { token, partitions, topic_ids });
     }
@@ -120,23 +121,27 @@ impl OffsetFetchManager {
         let mut offsets = outcome.and_then(|response| {
             committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code)
         });
+
         for (partition, id) in lookup.partitions {
             // A seek has priority (behaviour field_38), and another member may have committed since
             // an earlier assignment (behaviour field_31).
             if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
                 continue;
             }
-            let offset = offsets.as_mut().map_err(|error| error.clone()).and_then(|offsets| {
-                let offset = offsets
-                    .remove(&partition)
-                    .ok_or_else(|| errors::partition_missing(&partition))?;
-                offset.map_err(Error::from_code)
-            });
+
+            let offset = match &mut offsets {
+                Ok(offsets) => match offsets.remove(&partition) {
+                    Some(offset) => offset.map_err(Error::from_code),
+                    None => Err(errors::partition_missing(&partition)),
+                },
+                Err(error) => Err(error.clone()),
+            };
             match offset {
                 Ok(offset) => self.start(&partition, offset, turn.state),
                 Err(error) => self.ask_again(partition, error, turn),
             }
         }
+
         if self.failed.is_empty() {
             self.retry.reset();
         } else {
@@ -153,6 +158,7 @@ impl OffsetFetchManager {
         let offset = committed.as_ref().map(|committed| committed.offset);
         state.subscription.note_success(partition);
         state.buffer.with_offsets(partition, |offsets| offsets.commit_fetched(offset));
+
         match committed {
             Some(committed) => {
                 // If the leader's epoch is newer, the position is validated first (behaviour
@@ -179,6 +185,7 @@ impl OffsetFetchManager {
         };
         let cause = format_args!("{error}{advice}");
         turn.state.subscription.report_failure(&partition, cause, turn.client.warnings(), turn.now);
+
         match error.code() {
             Some(code @ (ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID)) => {
                 turn.state.group.commit_refusal = Some(code);
@@ -194,35 +201,52 @@ impl OffsetFetchManager {
                 errors::start_unavailable(&partition, &self.config.group_id, error),
             ),
         }
+
         self.failed.insert(partition);
     }
 
     fn handle_call(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        let offsets =
-            turn.client.decode::<OffsetFetchRequest>(&completion, turn.now).map(|response| {
-                let mut found = OffsetsByPartition::new();
-                for (partition, offset) in committed_offsets(response, &TopicIds::default())
-                    .map_err(|code| (None, code))?
-                {
-                    let offset = offset.map_err(|code| (Some(partition.clone()), code))?;
-                    found.extend(offset.map(|offset| (partition, offset)));
-                }
-                Ok::<_, (_, ErrorCode)>(found)
-            });
-        let outcome = match offsets {
-            Ok(Err((_, code))) if code.is_retriable() => {
+        let response = turn.client.decode::<OffsetFetchRequest>(&completion, turn.now);
+        let outcome = match response.map(all_offsets_of) {
+            Ok(Ok(offsets)) => Ok(offsets),
+            Ok(Err(LookupRefusal { code, .. })) if code.is_retriable() => {
                 return turn.client.retry(completion, code, turn.now);
             }
-            Ok(Err((partition, code))) => {
+            Ok(Err(LookupRefusal { partition, code })) => {
                 Err(errors::committed_unavailable(&self.config.group_id, partition.as_ref(), code))
             }
-            Ok(Ok(offsets)) => Ok(offsets),
             Err(failure) => Err(Error::from_failure(failure, turn.client.metadata.cluster())),
         };
+
         if let Some(mut call) = self.calls.remove(&completion.token) {
             call.slot.complete(outcome);
         }
     }
+}
+
+/// The first error in the response to a lookup of the application.
+struct LookupRefusal {
+    /// None if the error concerns the whole group.
+    partition: Option<TopicPartition>,
+    code: ErrorCode,
+}
+
+/// Returns the committed offsets in a response, unless it has any error.
+fn all_offsets_of(response: OffsetFetchResponse) -> Result<OffsetsByPartition, LookupRefusal> {
+    let offsets = committed_offsets(response, &TopicIds::default())
+        .map_err(|code| LookupRefusal { partition: None, code })?;
+
+    let mut found = OffsetsByPartition::new();
+    for (partition, offset) in offsets {
+        match offset {
+            Ok(Some(offset)) => {
+                found.insert(partition, offset);
+            }
+            Ok(None) => {}
+            Err(code) => return Err(LookupRefusal { partition: Some(partition), code }),
+        }
+    }
+    Ok(found)
 }
 
 impl RequestManager<ConsumerState> for OffsetFetchManager {
@@ -236,12 +260,14 @@ impl RequestManager<ConsumerState> for OffsetFetchManager {
             );
             self.calls.insert(self.submit(request, call.deadline, turn), call);
         }
+
         if turn.now >= self.retry.next_at {
             turn.state.group.unpositioned.extend(std::mem::take(&mut self.failed));
         }
         if self.lookup.is_none() {
             self.look_up_positions(turn);
         }
+
         if self.failed.is_empty() { Instant::FAR_FUTURE } else { self.retry.next_at }
     }
 

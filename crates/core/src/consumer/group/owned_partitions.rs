@@ -1,4 +1,5 @@
-//! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
+//! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes
+//! them.
 //!
 //! A partition leaves a member in one of two ways. When it is *revoked*, the group waits for this
 //! member, so there is time to finish the records in work, commit them, and run the callback. The
@@ -95,6 +96,7 @@ impl OwnedPartitions {
             added = added.len(),
             "partitions were assigned"
         );
+
         if revoked.is_empty() {
             self.step = Some(self.add(&added, turn));
         } else {
@@ -137,11 +139,13 @@ impl OwnedPartitions {
     pub(super) fn lose(&mut self, turn: &mut ConsumerTurn<'_>) {
         // Earlier events are obsolete: lost partitions need not be revoked.
         self.channel.lock().events.retain(|event| matches!(event, RebalanceEvent::Lost(_)));
+
         self.changing = self.partitions.clone();
         self.channel.revoke(&self.changing);
         if !self.changing.is_empty() {
             self.push_event(RebalanceEvent::Lost, turn);
         }
+
         self.remove_changing(turn);
         self.step = None;
         self.to_add = None;
@@ -160,8 +164,9 @@ impl OwnedPartitions {
     /// not remove the member meanwhile.
     fn release(&self, turn: &mut ConsumerTurn<'_>) -> Instant {
         turn.state.group.released =
-            Some(self.changing.clone()).filter(|released| !released.is_empty());
+            if self.changing.is_empty() { None } else { Some(self.changing.clone()) };
         turn.poll_again = true;
+
         turn.now
             + self.config.consumer.client.request_timeout.min(self.config.max_poll_interval / 2)
     }
@@ -171,6 +176,7 @@ impl OwnedPartitions {
         while let Some(step) = self.step {
             let is_committing = turn.state.group.released.is_some();
             self.step = match step {
+                // The step still has to wait.
                 ChangeStep::AwaitHandling(until)
                     if turn.now < until && self.channel.is_being_handled(&self.changing) =>
                 {
@@ -184,6 +190,8 @@ impl OwnedPartitions {
                 ChangeStep::Revoking { .. } | ChangeStep::Adding if self.channel.has_events() => {
                     return false;
                 }
+
+                // The step is over, and the next one begins.
                 ChangeStep::AwaitHandling(_) => Some(ChangeStep::Committing(self.release(turn))),
                 ChangeStep::Committing(_) => {
                     self.push_event(RebalanceEvent::Revoked, turn);

@@ -85,14 +85,17 @@ impl SubscribedTopics {
             self.select(selection, metadata);
             is_changed = regex.as_deref() != self.broker_regex();
         }
+
         if self.resolved_for != Some(metadata.version())
             && let Some(names) = self.resolve(metadata)
         {
             is_changed |= names != self.names;
             self.names = names;
             self.resolved_for = Some(metadata.version());
-            is_changed |= self.report_errors(metadata, now)
-                && self.config.protocol == GroupProtocol::Consumer;
+
+            // Only the heartbeats of KIP-848 leave out the refused topics.
+            let has_other_refusals = self.report_errors(metadata, now);
+            is_changed |= has_other_refusals && self.config.protocol == GroupProtocol::Consumer;
         }
         is_changed
     }
@@ -105,6 +108,7 @@ impl SubscribedTopics {
         if is_pattern {
             self.selected_in = metadata.request_update(RefreshReason::Requested);
         }
+
         self.selection = selection;
         self.resolved_for = None;
         self.touch_at = Instant::ORIGIN;
@@ -121,8 +125,11 @@ impl SubscribedTopics {
                 // lacks most topics.
                 let is_fresh =
                     metadata.version() > self.selected_in + u64::from(metadata.update_requested());
-                let cluster = Some(metadata.cluster())
-                    .filter(|cluster| is_fresh && !cluster.is_bootstrap())?;
+                let cluster = metadata.cluster();
+                if !is_fresh || cluster.is_bootstrap() {
+                    return None;
+                }
+
                 let wanted = cluster
                     .topics()
                     .filter(|topic| !(self.config.exclude_internal_topics && topic.is_internal));
@@ -148,9 +155,11 @@ impl SubscribedTopics {
                 self.channel.fail(errors::topic_refused(topic, code));
             }
         }
+
         // Ask again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
         self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
+
         // Report each missing topic only once. A poll returns errors before records, so an error
         // after every refresh could starve the other topics.
         self.reported_missing.retain(|topic| {
@@ -163,11 +172,13 @@ impl SubscribedTopics {
                     .fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
             }
         }
+
         if self.config.protocol == GroupProtocol::Consumer
             && let Some(error) = self.topic_ids.check(metadata)
         {
             self.channel.fail(error);
         }
+
         reported != self.refused
     }
 
@@ -177,6 +188,7 @@ impl SubscribedTopics {
         if now < self.touch_at {
             return false;
         }
+
         self.touch_at =
             now + (self.config.consumer.client.metadata_max_idle / 2).max(Duration::from_secs(1));
         if let Some(TopicSelection::Names(names)) = &self.selection {

@@ -34,13 +34,18 @@ pub(super) enum SuccessorCheck {
 impl SuccessorCheck {
     /// Sends the request if it is due. The member must have its assignment.
     pub(super) fn poll(&mut self, lifecycle: &MemberLifecycle, turn: &mut ConsumerTurn<'_>) {
+        if *self != Self::Due {
+            return;
+        }
+
         let metadata = &turn.client.metadata;
         let is_known = |topic| {
             metadata.cluster().topic(topic).is_some() || metadata.topic_error(topic).is_some()
         };
-        if *self != Self::Due || !lifecycle.topics.names().iter().map(AsRef::as_ref).all(is_known) {
+        if !lifecycle.topics.names().iter().map(AsRef::as_ref).all(is_known) {
             return;
         }
+
         let groups = vec![lifecycle.config.group_id.clone()];
         let request = UnsentRequest {
             retries_lost: true,
@@ -70,6 +75,7 @@ impl SuccessorCheck {
     ) -> bool {
         let response = turn.client.decode::<DescribeGroupsRequest>(&completion, turn.now);
         let group = response.ok().and_then(|mut response| response.groups.pop());
+
         // An error says nothing about the owners, so retry, unless a permission is missing and
         // every attempt would fail.
         if let Some(code) = group.as_ref().map(|group| group.error_code)
@@ -79,11 +85,10 @@ impl SuccessorCheck {
             return false;
         }
         *self = Self::Done;
-        let Some(taken) =
-            group.and_then(|group| taken_partitions(group, &turn.state.group.member.member_id))
-        else {
-            return false;
-        };
+
+        let Some(group) = group else { return false };
+        let own_id = &turn.state.group.member.member_id;
+        let Some(taken) = taken_partitions(group, own_id) else { return false };
         let topics = AssignableTopics::of(topics, turn.client.metadata.cluster());
         topics.partitions().any(|partition| !taken.contains(&partition))
     }
@@ -97,6 +102,7 @@ fn taken_partitions(group: DescribedGroup, own_id: &str) -> Option<BTreeSet<Topi
     if !group.error_code.is_ok() || group.group_state != "Stable" {
         return None;
     }
+
     let mut taken = Vec::new();
     for member in group.members {
         taken.extend(decode_assignment(&member.member_assignment).ok()?);

@@ -85,6 +85,7 @@ impl TransactBatchSize {
             .iter()
             .fold(0, |sum: i64, polled| sum.saturating_add(polled.next_offset - polled.from));
         let size = offsets.min(self.limit);
+
         let (setting, timeout) = match end {
             Some(TransactionEnd::Committed { duration, timeout }) => {
                 // Quick transactions of other partitions say nothing about the records that have
@@ -106,25 +107,31 @@ impl TransactBatchSize {
             }
             None => return None,
         };
+
         self.limit = (size / 2).max(1);
-        // A partition can have several polls in the batch. In reverse order, its first one has the
-        // last word.
+
+        // A partition can have several polls in the batch. They are visited in reverse order, so
+        // that the first one determines the position.
         for polled in batch.iter().rev() {
-            if self
-                .timed_out
-                .get(&polled.partition)
-                .is_none_or(|known| known.position != polled.from)
-            {
+            let known = self.timed_out.get(&polled.partition);
+            let is_same_record = known.is_some_and(|known| known.position == polled.from);
+            if !is_same_record {
                 let record = TimedOutRecord { position: polled.from, timeouts_alone: 0 };
                 self.timed_out.insert(polled.partition.clone(), record);
             }
         }
-        let ([polled], 1) = (batch, size) else { return None };
+
+        // Only a record that was alone in its batch can be blamed for the timeout.
+        let [polled] = batch else { return None };
+        if size != 1 {
+            return None;
+        }
         let record = self.timed_out.get_mut(&polled.partition)?;
         record.timeouts_alone = record.timeouts_alone.saturating_add(1);
         if record.timeouts_alone < TIMEOUTS_ALONE_MAX {
             return None;
         }
+
         let offset = polled.records_end - 1;
         Some(errors::record_keeps_timing_out(
             &polled.partition,

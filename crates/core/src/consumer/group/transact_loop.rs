@@ -25,8 +25,14 @@ pub struct TransactLoop {
     group: GroupHandle,
     transactions: Arc<TransactionHandle>,
     batch_size: TransactBatchSize,
-    /// The time and the polls of the last batch, until the end of its transaction is known.
-    batch: Option<(Instant, Vec<PolledRange>)>,
+    /// The last batch, until the end of its transaction is known.
+    batch: Option<PolledBatch>,
+}
+
+#[derive(Debug)]
+struct PolledBatch {
+    polled_at: Instant,
+    ranges: Vec<PolledRange>,
 }
 
 impl TransactLoop {
@@ -53,6 +59,7 @@ impl TransactLoop {
             Err(TransactionError::Abortable(_)) => {}
             result => result?,
         }
+
         let discarded_seek = self.group.rewind_uncommitted();
         let repeated_timeout = self.resize_batch(now);
         Ok(discarded_seek.or(repeated_timeout))
@@ -63,9 +70,15 @@ impl TransactLoop {
     fn resize_batch(&mut self, now: Instant) -> Option<Error> {
         let buffer = &self.group.consumer().buffer;
         let is_next = |partition: &_, offset| buffer.is_read_next(partition, offset);
-        let error = self.batch.take().and_then(|(polled_at, batch)| {
-            self.batch_size.note_end(&batch, self.transactions.last_end(), now - polled_at, is_next)
+        let error = self.batch.take().and_then(|PolledBatch { polled_at, ranges }| {
+            self.batch_size.note_end(
+                &ranges,
+                self.transactions.last_end(),
+                now - polled_at,
+                is_next,
+            )
         });
+
         buffer.set_poll_limit(self.batch_size.limit());
         error
     }
@@ -88,7 +101,10 @@ impl TransactLoop {
         // attempt fails, for example because transaction.timeout.ms is shorter than a round trip,
         // this message is the only sign that offsets are about to expire.
         if let Some(cause) = self.commit().await? {
-            tracing::warn!(%cause, "a transaction that only commits offsets was aborted, and will be repeated");
+            tracing::warn!(
+                %cause,
+                "a transaction that only commits offsets was aborted, and will be repeated"
+            );
         }
         Ok(())
     }
@@ -105,14 +121,16 @@ impl TransactLoop {
         now: Instant,
     ) -> Result<Vec<Result<FetchedBatches>>, TransactionError> {
         self.transactions.begin()?;
+
         // A partition that was lost before the poll has no records in this transaction, so that
         // loss need not abort it.
         self.group.consumer().buffer.forget_loss_if_owned(&polled.partition);
+
         let mut room = self.batch_size.limit();
-        let (_, batch) = self.batch.insert((now, Vec::new()));
+        let batch = self.batch.insert(PolledBatch { polled_at: now, ranges: Vec::new() });
         let mut all = vec![Ok(polled)];
         while let Some(Ok(last)) = all.last() {
-            batch.push(PolledRange {
+            batch.ranges.push(PolledRange {
                 partition: last.partition.clone(),
                 from: last.from,
                 next_offset: last.next_offset,
@@ -120,6 +138,7 @@ impl TransactLoop {
                     .records_end(last.from, last.next_offset)
                     .unwrap_or(last.next_offset),
             });
+
             room -= last.next_offset - last.from;
             if room <= 0 {
                 break;
@@ -130,6 +149,7 @@ impl TransactLoop {
                 _ => break,
             }
         }
+
         Ok(all)
     }
 
@@ -152,6 +172,7 @@ impl TransactLoop {
             Ok(offsets) => drop(self.transactions.add_offsets(offsets)),
             Err(failure) => self.transactions.fail(failure),
         }
+
         match self.transactions.commit_or_abort().await {
             Err(TransactionError::Abortable(failure)) => {
                 if let Some(discarded_seek) = self.group.rewind_uncommitted() {

@@ -27,6 +27,7 @@ impl Claims {
         let mut disputed = BTreeSet::new();
         let mut owners = BTreeMap::<&TopicPartition, usize>::new();
         let generation_of = |index: usize| members[index].generation.unwrap_or(NO_GENERATION);
+
         for &index in order {
             for partition in members[index].owned.iter().filter(|claim| topics.contains(claim)) {
                 let Some(other) = owners.get(partition).copied() else {
@@ -34,9 +35,12 @@ impl Claims {
                     owners.insert(partition, index);
                     continue;
                 };
+
                 if generation_of(index) < generation_of(other) {
                     continue;
                 }
+
+                // The other member loses its claim. With the same generation, neither claim counts.
                 owned[other].remove(partition);
                 owners.insert(partition, index);
                 if generation_of(index) == generation_of(other) {
@@ -46,6 +50,7 @@ impl Claims {
                 }
             }
         }
+
         let newest_generation =
             (0..members.len()).map(generation_of).max().unwrap_or(NO_GENERATION);
         Self { owned, disputed, newest_generation }
@@ -66,6 +71,7 @@ impl<'a> RackMatch<'a> {
             |member: &'a GroupMember| member.rack.as_deref().filter(|rack| !rack.is_empty());
         let member_racks = members.iter().filter_map(rack_of).collect();
         let is_used = racks_matter(&member_racks, topics.0.values().flatten());
+
         Self {
             topics,
             racks: members.iter().map(|member| rack_of(member).filter(|_| is_used)).collect(),
@@ -92,10 +98,12 @@ impl<'a> RackMatch<'a> {
         if !self.is_used() {
             return;
         }
+
         let mut in_rack: BTreeMap<&str, usize> = BTreeMap::new();
         for rack in self.racks.iter().flatten() {
             *in_rack.entry(rack).or_default() += 1;
         }
+
         let near = |rack: &std::sync::Arc<str>| in_rack.get(&**rack).copied().unwrap_or(0);
         partitions.sort_by_cached_key(|partition| {
             self.topics.racks(partition).map_or(0, |racks| racks.iter().map(near).sum::<usize>())

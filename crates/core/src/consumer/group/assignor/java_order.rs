@@ -24,6 +24,7 @@ fn bucket(hash: i32, most_keys: usize) -> usize {
     while most_keys > table / 4 * 3 {
         table *= 2;
     }
+
     let hash = hash.cast_unsigned();
     (hash ^ (hash >> 16)) as usize & (table - 1)
 }

@@ -181,6 +181,6 @@ fn racks_matter<'a>(
     mut partitions: impl Iterator<Item = &'a ReplicaRacks> + Clone,
 ) -> bool {
     let all: BTreeSet<&str> = partitions.clone().flatten().map(AsRef::as_ref).collect();
-    member_racks.intersection(&all).next().is_some()
-        && !partitions.all(|racks| racks.len() == all.len())
+    let is_any_member_near = !member_racks.is_disjoint(&all);
+    is_any_member_near && !partitions.all(|racks| racks.len() == all.len())
 }

@@ -23,11 +23,13 @@ pub(super) fn assign(
             }
         }
     }
+
     let shares = topics.0.iter().map(|(topic, racks)| {
         let candidates = candidates.get(topic).map_or(&[][..], Vec::as_slice);
         TopicShares::new(topic, racks, members, candidates)
     });
     let mut shares: Vec<TopicShares<'_>> = shares.collect();
+
     let mut assigned = vec![Vec::new(); members.len()];
     if shares.iter().any(|topic| topic.racks_matter) {
         match_racks(&mut shares, &mut assigned);
@@ -39,11 +41,13 @@ pub(super) fn assign(
 }
 
 fn match_racks(shares: &mut [TopicShares<'_>], assigned: &mut [Vec<TopicPartition>]) {
+    // Topics are alike if they have the same members and the same number of partitions.
     let mut alike: BTreeMap<(Vec<usize>, usize), Vec<&mut TopicShares<'_>>> = BTreeMap::new();
     for topic in shares {
         let members = topic.members.iter().map(|member| member.index).collect();
         alike.entry((members, topic.racks.len())).or_default().push(topic);
     }
+
     for ((_, count), mut topics) in alike {
         if let [topic] = &mut topics[..] {
             if topic.racks_matter {
@@ -62,8 +66,10 @@ fn match_racks_together(
     partition_count: usize,
     assigned: &mut [Vec<TopicPartition>],
 ) {
+    // A place is an index into a topic's `members`, which is the same list for all these topics.
     let mut places: Vec<usize> =
         (0..topics.first().map_or(0, |topic| topic.members.len())).collect();
+
     for id in 0..partition_count {
         let fits = |place: &usize| {
             topics.iter().all(|topic| {
@@ -72,6 +78,7 @@ fn match_racks_together(
             })
         };
         let Some(place) = places.iter().copied().find(fits) else { continue };
+
         for topic in topics.iter_mut() {
             topic.assign_to(place, &[id], assigned);
         }
@@ -124,6 +131,7 @@ impl<'a> TopicShares<'a> {
         };
         let members: Vec<TopicMember<'a>> = candidates.iter().map(member).collect();
         let member_racks = members.iter().filter_map(|member| member.rack).collect();
+
         Self {
             topic,
             racks,
@@ -147,6 +155,7 @@ impl<'a> TopicShares<'a> {
         if member.assigned > self.share {
             self.larger_shares = self.larger_shares.saturating_sub(1);
         }
+
         for id in ids {
             self.unassigned.remove(id);
             let id = i32::try_from(*id).unwrap_or(i32::MAX);

@@ -14,6 +14,7 @@ pub(super) fn assign(
 ) -> Vec<Vec<TopicPartition>> {
     let wanted: Vec<BTreeSet<&Arc<str>>> =
         members.iter().map(|member| member.topics.iter().collect()).collect();
+
     let mut assigned = vec![Vec::new(); members.len()];
     let mut turns = members_in_order(members).into_iter().cycle();
     for topic in topics.0.keys().filter(|topic| wanted.iter().any(|wanted| wanted.contains(topic)))

@@ -64,7 +64,8 @@ pub(super) fn assign_cooperatively(
     topics: &AssignableTopics,
 ) -> Vec<Vec<TopicPartition>> {
     let mut result = assign(members, topics);
-    if result.withhold_transferred(members)
+    let has_withheld = result.withhold_transferred(members);
+    if has_withheld
         && RackMatch::new(members, topics).is_used()
         && !becomes_stable(members, &result.assigned, topics)
     {
@@ -73,6 +74,7 @@ pub(super) fn assign_cooperatively(
         );
         return assign_cooperatively(&without_racks, topics);
     }
+
     result.assigned
 }
 
@@ -91,11 +93,13 @@ fn becomes_stable(
     );
     let mut members = members.to_vec();
     let mut assigned = assigned.to_vec();
+
     for _ in 1..REBALANCES_MAX {
         for ((member, owned), is_eager) in members.iter_mut().zip(assigned).zip(&are_eager) {
             member.owned = if *is_eager { Vec::new() } else { owned };
             member.generation = Some(0);
         }
+
         let mut next = assign(&members, topics);
         if !next.withhold_transferred(&members) {
             return true;
@@ -109,14 +113,17 @@ pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Stic
     let order = iteration_order(members.iter().map(|member| member.id.as_str()));
     let claims = Claims::new(members, &order, topics);
     let racks = RackMatch::new(members, topics);
+
     let wanted: Vec<BTreeSet<_>> =
         members.iter().map(|member| member.topics.iter().collect()).collect();
-    if wanted.windows(2).any(|pair| pair[0] != pair[1]) {
+    let have_different_topics = wanted.windows(2).any(|pair| pair[0] != pair[1]);
+    if have_different_topics {
         return StickyAssignment::new(sticky_general::assign(members, topics, claims, &racks));
     }
     if members.is_empty() {
         return StickyAssignment::default();
     }
+
     let mut builder = EqualShares::new(members, topics, claims, &racks);
     builder.keep_owned(&order);
     builder.assign_rest();
@@ -138,7 +145,9 @@ struct EqualShares<'a> {
     /// Partitions that a member must release, unless they are assigned to it again.
     given_up: BTreeMap<TopicPartition, usize>,
     transferred: BTreeSet<TopicPartition>,
+    /// The members with fewer than `min_share` partitions.
     below_min: Vec<usize>,
+    /// The members with exactly `min_share` partitions, which may get one more.
     at_min: VecDeque<usize>,
 }
 
@@ -176,6 +185,7 @@ impl<'a> EqualShares<'a> {
             self.given_up.extend(far.into_iter().map(|partition| (partition, member)));
             near.retain(|partition| !self.claims.disputed.contains(partition));
             near.sort_by(|a, b| (a.partition, &a.topic).cmp(&(b.partition, &b.topic)));
+
             let kept = if near.len() < self.min_share {
                 self.below_min.push(member);
                 near.len()
@@ -191,6 +201,7 @@ impl<'a> EqualShares<'a> {
                 }
                 self.min_share
             };
+
             self.given_up
                 .extend(near.split_off(kept).into_iter().map(|partition| (partition, member)));
             self.assigned[member] = near;
@@ -201,10 +212,12 @@ impl<'a> EqualShares<'a> {
         let assigned: BTreeSet<&TopicPartition> = self.assigned.iter().flatten().collect();
         let mut unassigned: Vec<TopicPartition> =
             self.topics.partitions().filter(|partition| !assigned.contains(partition)).collect();
+
         let members = self.members;
         self.below_min.sort_by_key(|member| &members[*member].id);
         self.at_min.make_contiguous().sort_by_key(|member| &members[*member].id);
         self.racks.sort_by_near_members(&mut unassigned);
+
         if self.racks.is_used() {
             self.assign_near(&mut unassigned);
         }
@@ -231,6 +244,7 @@ impl<'a> EqualShares<'a> {
                 next = next.checked_rem(self.below_min.len()).unwrap_or(0);
                 return false;
             }
+
             let Some(place) = self.racks.next_near(partition, self.at_min.iter().copied(), 0)
             else {
                 return true;
@@ -262,7 +276,10 @@ impl<'a> EqualShares<'a> {
                 self.assign_to(member, &partition);
                 continue;
             }
-            next = if next < self.below_min.len() { next } else { 0 };
+
+            if next >= self.below_min.len() {
+                next = 0;
+            }
             let member = self.below_min[next];
             if self.assign_to(member, &partition) == self.min_share {
                 self.below_min.remove(next);
@@ -279,6 +296,7 @@ impl<'a> EqualShares<'a> {
         if was_of_other || self.claims.disputed.contains(partition) {
             self.transferred.insert(partition.clone());
         }
+
         self.assigned[member].push(partition.clone());
         self.assigned[member].len()
     }

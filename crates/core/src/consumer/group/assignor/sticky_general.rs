@@ -21,6 +21,7 @@ pub(super) fn assign(
 ) -> Vec<Vec<TopicPartition>> {
     let earlier = earlier_owners(members, claims.newest_generation);
     let mut balancer = Balancer::new(members, topics);
+
     let mut gave_up_owned = false;
     for (member, owned) in claims.owned.into_iter().enumerate() {
         for partition in owned {
@@ -31,24 +32,29 @@ pub(super) fn assign(
             }
         }
     }
+
     let all = balancer.partitions_by_choice();
     let unassigned: Vec<TopicPartition> =
         all.iter().filter(|partition| !balancer.owners.contains_key(partition)).cloned().collect();
-    let mut left = unassigned.clone();
+
+    // Members in the racks of a partition's replicas get the first choice.
+    let mut remaining = unassigned.clone();
     if racks.is_used() {
-        left.retain(|partition| {
+        remaining.retain(|partition| {
             !balancer.assign_to_smallest(partition, |member| !racks.is_mismatch(member, partition))
         });
     }
-    for partition in &left {
+    for partition in &remaining {
         balancer.assign_to_smallest(partition, |_| true);
     }
+
     balancer.set_fixed_aside();
     let mut movements = PartitionMovements::default();
     if !gave_up_owned {
         balancer.balance(&unassigned, &earlier, &mut movements);
     }
     balancer.balance(&all, &earlier, &mut movements);
+
     balancer.assigned.into_iter().map(|partitions| partitions.into_iter().collect()).collect()
 }
 
@@ -58,20 +64,37 @@ fn earlier_owners(
     members: &[GroupMember],
     newest_generation: i32,
 ) -> BTreeMap<&TopicPartition, usize> {
-    let mut owners: BTreeMap<&TopicPartition, (i32, usize)> = BTreeMap::new();
+    let mut owners: BTreeMap<&TopicPartition, EarlierOwner> = BTreeMap::new();
     for index in iteration_order(members.iter().map(|member| member.id.as_str())) {
         let generation = members[index].generation.unwrap_or(-1);
         if generation >= newest_generation {
             continue;
         }
+
         for partition in &members[index].owned {
-            let known = owners.entry(partition).or_insert((generation, index));
-            if generation > known.0 {
-                *known = (generation, index);
+            let claim = EarlierOwner { generation, member: index };
+            let known = owners.entry(partition).or_insert(claim);
+            if generation > known.generation {
+                *known = claim;
             }
         }
     }
-    owners.into_iter().map(|(partition, (_, owner))| (partition, owner)).collect()
+
+    owners.into_iter().map(|(partition, owner)| (partition, owner.member)).collect()
+}
+
+#[derive(Clone, Copy, Debug)]
+struct EarlierOwner {
+    generation: i32,
+    member: usize,
+}
+
+/// A member with its number of partitions. The order of the fields is the order of sorting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct SizedMember<'a> {
+    size: usize,
+    id: &'a str,
+    member: usize,
 }
 
 /// Kafka: `GeneralAssignmentBuilder`.
@@ -83,9 +106,8 @@ struct Balancer<'a> {
     candidates: BTreeMap<&'a Arc<str>, BTreeSet<usize>>,
     assigned: Vec<BTreeSet<TopicPartition>>,
     owners: BTreeMap<TopicPartition, usize>,
-    /// The members that can still get or release partitions, sorted by size: the number of
-    /// partitions, the member id, and the index.
-    by_size: BTreeSet<(usize, &'a str, usize)>,
+    /// The members that can still get or release partitions, with the smallest one first.
+    by_size: BTreeSet<SizedMember<'a>>,
 }
 
 impl<'a> Balancer<'a> {
@@ -99,6 +121,7 @@ impl<'a> Balancer<'a> {
                 }
             }
         }
+
         Self {
             members,
             topics,
@@ -108,7 +131,7 @@ impl<'a> Balancer<'a> {
             by_size: members
                 .iter()
                 .enumerate()
-                .map(|(index, member)| (0, &*member.id, index))
+                .map(|(index, member)| SizedMember { size: 0, id: &member.id, member: index })
                 .collect(),
         }
     }
@@ -124,10 +147,10 @@ impl<'a> Balancer<'a> {
     /// Changes the partitions of a member, and updates `by_size`.
     fn update(&mut self, member: usize, change: impl FnOnce(&mut BTreeSet<TopicPartition>)) {
         let id = self.members[member].id.as_str();
-        let takes_part = self.by_size.remove(&(self.size(member), id, member));
+        let takes_part = self.by_size.remove(&SizedMember { size: self.size(member), id, member });
         change(&mut self.assigned[member]);
         if takes_part {
-            self.by_size.insert((self.size(member), id, member));
+            self.by_size.insert(SizedMember { size: self.size(member), id, member });
         }
     }
 
@@ -157,7 +180,7 @@ impl<'a> Balancer<'a> {
         partition: &TopicPartition,
         is_fit: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let members = self.by_size.iter().map(|(_, _, member)| *member);
+        let members = self.by_size.iter().map(|sized| sized.member);
         members
             .filter(|member| self.wants(*member, &partition.topic))
             .find(|member| is_fit(*member))
@@ -168,8 +191,9 @@ impl<'a> Balancer<'a> {
         partition: &TopicPartition,
         is_fit: impl Fn(usize) -> bool,
     ) -> bool {
-        let member = self.smallest(partition, is_fit);
-        member.inspect(|member| self.assign_to(*member, partition.clone())).is_some()
+        let Some(member) = self.smallest(partition, is_fit) else { return false };
+        self.assign_to(member, partition.clone());
+        true
     }
 
     /// Whether several members have subscribed to the topic.
@@ -181,17 +205,18 @@ impl<'a> Balancer<'a> {
     fn set_fixed_aside(&mut self) {
         let mut most = vec![0; self.members.len()];
         for (topic, candidates) in &self.candidates {
-            candidates
-                .iter()
-                .for_each(|member| most[*member] += self.topics.partition_count(topic));
+            for member in candidates {
+                most[*member] += self.topics.partition_count(topic);
+            }
         }
+
         let takes_part = |member: usize| {
             let assigned = &self.assigned[member];
             assigned.len() < most[member]
                 || assigned.iter().any(|partition| self.is_movable(&partition.topic))
         };
         let by_size =
-            self.by_size.iter().filter(|(_, _, member)| takes_part(*member)).copied().collect();
+            self.by_size.iter().filter(|sized| takes_part(sized.member)).copied().collect();
         self.by_size = by_size;
     }
 
@@ -218,6 +243,7 @@ impl<'a> Balancer<'a> {
                     bug!("{partition} has subscribers, but no owner");
                     continue;
                 };
+
                 let improves = |from: usize, to: usize| self.size(from) > self.size(to) + 1;
                 let earlier = earlier.get(partition).copied();
                 let earlier = earlier.filter(|other| {
@@ -226,6 +252,7 @@ impl<'a> Balancer<'a> {
                 let smallest =
                     || self.smallest(partition, |_| true).filter(|other| improves(owner, *other));
                 let Some(target) = earlier.or_else(smallest) else { continue };
+
                 let substitute = movements.partition_to_move(partition, owner, target);
                 let (moved, from) = match self.owners.get(&substitute).copied() {
                     Some(from) if improves(from, target) => (substitute, from),
@@ -235,6 +262,7 @@ impl<'a> Balancer<'a> {
                     }
                     _ => (partition.clone(), owner),
                 };
+
                 movements.add(&moved, from, target);
                 self.assign_to(target, moved);
                 has_moved = true;
@@ -244,7 +272,11 @@ impl<'a> Balancer<'a> {
 }
 
 /// A movement between two members, identified by their indices.
-type Route = (usize, usize);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Route {
+    from: usize,
+    to: usize,
+}
 
 /// Avoids unnecessary movements: if a partition of a topic has moved from A to B, and another one
 /// should move from B to A, the first one moves back instead.
@@ -262,8 +294,9 @@ impl PartitionMovements {
         from: usize,
         to: usize,
     ) -> TopicPartition {
-        let origin = self.routes.get(partition).map_or(from, |route| route.0);
-        let opposite = self.by_route.get(&(Arc::clone(&partition.topic), (to, origin)));
+        let origin = self.routes.get(partition).map_or(from, |route| route.from);
+        let way_back = Route { from: to, to: origin };
+        let opposite = self.by_route.get(&(Arc::clone(&partition.topic), way_back));
         opposite.and_then(JavaPartitionSet::first).unwrap_or(partition).clone()
     }
 
@@ -278,13 +311,15 @@ impl PartitionMovements {
                         self.by_route.remove(&key);
                     }
                 }
-                route.0
+                route.from
             }
             None => from,
         };
+
         if origin != to {
-            self.routes.insert(partition.clone(), (origin, to));
-            let key = (Arc::clone(&partition.topic), (origin, to));
+            let route = Route { from: origin, to };
+            self.routes.insert(partition.clone(), route);
+            let key = (Arc::clone(&partition.topic), route);
             self.by_route.entry(key).or_default().insert(partition.clone());
         }
     }
