@@ -62,7 +62,8 @@ settings! {
     /// The maximum bytes per partition in a fetch response. A first batch that is larger is still
     /// returned. If this is not set, a partition gets 1 MiB, and more on a distant link. In both
     /// cases, fetches shrink on a slow link and after a lost connection.
-    "max.partition.fetch.bytes" max_partition_fetch_bytes: Option<i32> = None, Optional(int(0..=INT_MAX), &[]);
+    "max.partition.fetch.bytes" max_partition_fetch_bytes: Option<i32> = None,
+        Optional(int(0..=INT_MAX), &[]);
     /// The maximum number of records that one poll returns. It does not limit fetches.
     "max.poll.records" max_poll_records: i64 = 500, int(1..=INT_MAX);
     /// Whether the consumer checks the checksums of batches.
@@ -75,10 +76,12 @@ settings! {
     /// The timeout of calls that look up partitions or offsets.
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// Which transactional records the consumer returns: `read_uncommitted` or `read_committed`.
-    "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, ISOLATION_LEVEL;
+    "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted,
+        ISOLATION_LEVEL;
     /// After this time, reading a topic that does not exist ends with an error. By default the
     /// consumer waits for the topic without a limit, like Kafka's.
-    "milena.missing.topic.timeout.ms" missing_topic_timeout: Option<Duration> = None, Optional(millis(0..), &[]);
+    "milena.missing.topic.timeout.ms" missing_topic_timeout: Option<Duration> = None,
+        Optional(millis(0..), &[]);
     /// Where to continue when a position is not in the log, and where a group without committed
     /// offsets starts: `earliest`, `latest`, `by_duration:PT1H` or `none`. The default is `latest`
     /// for a member of a group, as in Kafka, and `none` for other consumers.
@@ -120,8 +123,10 @@ impl ConsumerConfig {
 
     /// max.partition.fetch.bytes, or Kafka's default. It always allows one batch, too.
     pub(super) fn partition_limit(&self) -> usize {
-        self.max_partition_fetch_bytes
-            .map_or(PARTITION_FETCH_BYTES, |bytes| usize::try_from(bytes).unwrap_or(0).max(1))
+        match self.max_partition_fetch_bytes {
+            Some(bytes) => usize::try_from(bytes).unwrap_or(0).max(1),
+            None => PARTITION_FETCH_BYTES,
+        }
     }
 
     /// Whether the result of auto.offset.reset depends on when it is applied.

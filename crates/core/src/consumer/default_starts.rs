@@ -1,4 +1,5 @@
-//! [`DefaultStarts`]: warns when a group skips records only because `latest` is the default of auto.offset.reset.
+//! [`DefaultStarts`]: warns when a group skips records only because `latest` is the default of
+//! auto.offset.reset.
 //!
 //! A client cannot tell a new group from one whose offsets have expired. Suppose that a service was
 //! down for more than the seven days of offsets.retention.minutes. Its group then has no offsets,
@@ -55,6 +56,7 @@ impl DefaultStarts {
         // Compaction and transaction markers leave offsets without records, so this is an upper
         // bound.
         let records = skipped.values().copied().fold(0, i64::saturating_add);
+
         warnings.warn_of_reset(&format!(
             "group `{group}` has no committed offset for {first}{others}, so it starts at the end \
              and skips up to {records} records, because auto.offset.reset is `latest` by default. \

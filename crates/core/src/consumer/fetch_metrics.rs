@@ -9,7 +9,13 @@ use crate::metrics::{ClientMetrics, SensorId, Sensors};
 
 /// The bytes and the records of a fetch response, by topic.
 #[derive(Debug, Default)]
-pub(super) struct FetchTotals(BTreeMap<Arc<str>, (f64, f64)>);
+pub(super) struct FetchTotals(BTreeMap<Arc<str>, TopicTotals>);
+
+#[derive(Debug, Default)]
+struct TopicTotals {
+    bytes: f64,
+    records: f64,
+}
 
 impl FetchTotals {
     /// Adds the part of a partition. `follower` is the broker, unless it is the leader.
@@ -21,10 +27,11 @@ impl FetchTotals {
     ) {
         let partition = &fetched.partition;
         if fetched.size > 0 {
-            let (bytes, records) = self.0.entry(Arc::clone(&partition.topic)).or_default();
-            *bytes += fetched.size as f64;
-            *records += fetched.record_count();
+            let totals = self.0.entry(Arc::clone(&partition.topic)).or_default();
+            totals.bytes += fetched.size as f64;
+            totals.records += fetched.record_count();
         }
+
         let mut sensors = metrics.lock();
         if fetched.from < fetched.high_watermark || sensors.keeps_idle_partitions {
             sensors
@@ -36,14 +43,15 @@ impl FetchTotals {
     pub(super) fn record(&self, throttle_time_ms: i32, sensors: &mut Sensors) {
         let mut all_bytes = 0.0;
         let mut all_records = 0.0;
-        for (topic, (bytes, records)) in &self.0 {
+        for (topic, TopicTotals { bytes, records }) in &self.0 {
             sensors
                 .topic(topic)
                 .record(SensorId::FetchSize, *bytes)
                 .record(SensorId::RecordsPerRequest, *records);
-            all_bytes = all_bytes + bytes;
-            all_records = all_records + records;
+            all_bytes += bytes;
+            all_records += records;
         }
+
         sensors
             .client()
             .record(SensorId::FetchSize, all_bytes)

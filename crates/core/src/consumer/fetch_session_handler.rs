@@ -33,6 +33,7 @@ pub(super) struct PartitionFetch {
 #[derive(Debug)]
 struct SessionPartition {
     fetch: PartitionFetch,
+    /// The key of the partition in [`FetchSessionHandler::order`].
     ticket: u64,
 }
 
@@ -48,11 +49,11 @@ pub(super) struct FetchSessionHandler {
     /// Whether the session uses topic ids.
     by_id: bool,
     partitions: BTreeMap<TopicPartition, SessionPartition>,
-    /// The partitions in the order of the next request. A changed partition gets a new number, so
-    /// that a partition with new data moves to the end.
+    /// The partitions in the order of the next request, by ticket. A changed partition gets a new
+    /// ticket, so that a partition with new data moves to the end.
     order: BTreeMap<u64, TopicPartition>,
     last_ticket: u64,
-    /// The highest number that was sent. The broker knows all partitions up to it.
+    /// The highest ticket that was sent. The broker knows all partitions up to it.
     sent_ticket: u64,
     /// The partitions that the broker still has in the session, but that are no longer needed.
     forgotten: BTreeSet<(TopicPartition, Uuid)>,
@@ -64,21 +65,22 @@ pub(super) struct FetchSessionHandler {
 impl FetchSessionHandler {
     /// Adds a partition, or changes its offset. Takes effect with the next request.
     pub(super) fn insert(&mut self, partition: &TopicPartition, fetch: PartitionFetch) {
-        if self.partitions.get(partition).is_some_and(|known| known.fetch == fetch) {
+        let before = self.partitions.get(partition).map(|known| known.fetch);
+        if before == Some(fetch) {
             return;
         }
-        let same_topic = self
-            .partitions
-            .get(partition)
-            .is_some_and(|known| known.fetch.topic_id == fetch.topic_id);
+
+        let same_topic = before.is_some_and(|before| before.topic_id == fetch.topic_id);
         if !same_topic {
             self.remove(partition);
             self.without_id += usize::from(fetch.topic_id.is_zero());
             self.names.insert(fetch.topic_id, Arc::clone(&partition.topic));
         }
+
         // Brokers first add partitions and then remove the forgotten ones, so a partition must not
         // be in both lists.
         self.forgotten.remove(&(partition.clone(), fetch.topic_id));
+
         self.last_ticket += 1;
         let known = SessionPartition { fetch, ticket: self.last_ticket };
         if let Some(before) = self.partitions.insert(partition.clone(), known) {
@@ -94,13 +96,12 @@ impl FetchSessionHandler {
         self.order.remove(&known.ticket);
         self.without_id -= usize::from(topic_id.is_zero());
         self.forgotten.insert((partition.clone(), topic_id));
+
+        // The topic's name is needed as long as the session has another partition of it.
         let first = TopicPartition::new(Arc::clone(&partition.topic), i32::MIN);
-        if self
-            .partitions
-            .range(first..)
-            .next()
-            .is_none_or(|(next, _)| next.topic != partition.topic)
-        {
+        let next = self.partitions.range(first..).next();
+        let has_topic = next.is_some_and(|(next, _)| next.topic == partition.topic);
+        if !has_topic {
             self.names.remove(&topic_id);
         }
     }
@@ -134,14 +135,18 @@ impl FetchSessionHandler {
             self.by_id = by_id;
             self.epoch = INITIAL_EPOCH;
         }
+
         // A topic was recreated. Before Fetch version 13, the old and the new topic are identified
         // only by their name, so asking the broker to forget the old one would also remove the new
         // one.
         if self.forgotten.iter().any(|(partition, _)| self.partitions.contains_key(partition)) {
             self.epoch = INITIAL_EPOCH;
         }
+
         request.session_id = self.session_id;
         request.session_epoch = self.epoch;
+
+        // A full request has all partitions, and an incremental one only those with a new ticket.
         let forgotten = std::mem::take(&mut self.forgotten);
         let mut first = 0;
         if self.epoch != INITIAL_EPOCH {
@@ -149,14 +154,13 @@ impl FetchSessionHandler {
             request.forgotten_topics_data = forgotten_topics(forgotten, by_id);
         }
         self.sent_ticket = self.last_ticket;
+
         for partition in self.order.range(first..).map(|(_, partition)| partition) {
             let Some(SessionPartition { fetch, .. }) = self.partitions.get(partition) else {
                 bug!("{partition} has a turn in the fetch session, but is not in it");
                 continue;
             };
-            let same_topic = |last: &&mut FetchTopic| {
-                last.topic_id == fetch.topic_id && *last.topic == *partition.topic
-            };
+
             let wanted = FetchPartition {
                 partition: partition.partition,
                 current_leader_epoch: fetch.leader_epoch.unwrap_or(-1),
@@ -164,15 +168,21 @@ impl FetchSessionHandler {
                 partition_max_bytes,
                 ..Default::default()
             };
-            match request.topics.last_mut().filter(same_topic) {
-                Some(topic) => topic.partitions.push(wanted),
-                None => request.topics.push(FetchTopic {
+
+            match request.topics.last_mut() {
+                Some(last)
+                    if last.topic_id == fetch.topic_id && *last.topic == *partition.topic =>
+                {
+                    last.partitions.push(wanted);
+                }
+                _ => request.topics.push(FetchTopic {
                     topic: partition.topic.to_string(),
                     topic_id: fetch.topic_id,
                     partitions: vec![wanted],
                 }),
             }
         }
+
         if by_id { i16::MAX } else { LAST_VERSION_BY_NAME }
     }
 
@@ -188,6 +198,7 @@ impl FetchSessionHandler {
             self.epoch = INITIAL_EPOCH;
             return Err(response.error_code);
         }
+
         self.session_id = response.session_id;
         self.epoch = match self.epoch {
             _ if response.session_id == NO_SESSION => INITIAL_EPOCH,
@@ -228,11 +239,13 @@ impl FetchSessionHandler {
         topic_id: Uuid,
         partition: i32,
     ) -> Option<(TopicPartition, i64)> {
-        let topic = match self.names.get(&topic_id).filter(|_| topic.is_empty()) {
-            Some(name) => Arc::clone(name),
-            None => Arc::from(topic),
+        // From version 13 on, a response has only the topic id.
+        let topic = match self.names.get(&topic_id) {
+            Some(name) if topic.is_empty() => Arc::clone(name),
+            _ => Arc::from(topic),
         };
         let partition = TopicPartition { topic, partition };
+
         let known =
             self.partitions.get(&partition).filter(|known| known.ticket <= self.sent_ticket)?;
         Some((partition, known.fetch.offset))
@@ -249,6 +262,7 @@ fn forgotten_topics(
         if by_id && topic_id.is_zero() {
             continue;
         }
+
         match topics.last_mut().filter(|last| *last.topic == *topic && last.topic_id == topic_id) {
             Some(last) => last.partitions.push(partition),
             None => {

@@ -1,4 +1,5 @@
-//! [`FetchedBatches`]: the records of a partition in a fetch response, the poll that returned them, and the memory that they hold.
+//! [`FetchedBatches`]: the records of a partition in a fetch response, the poll that returned them,
+//! and the memory that they hold.
 //!
 //! Batches are slices of their fetch response, and keep the whole response allocated until the last
 //! of them is dropped. The memory limits count only the slices, so a few small ones could hold far
@@ -57,8 +58,10 @@ pub struct FetchedBatches {
     memory: usize,
     /// The response that the batches keep in memory. None if they were copied.
     pub(super) response: Option<SharedResponse>,
-    /// The leader epochs of the positions `from` and `next_offset`.
-    epochs: (Option<i32>, Option<i32>),
+    /// The leader epoch of the position `from`.
+    start_epoch: Option<i32>,
+    /// The leader epoch of the position `next_offset`.
+    end_epoch: Option<i32>,
     /// Shared by all parts of a response.
     pub decode_position: DecodePosition,
     /// The poll that has returned these batches.
@@ -82,11 +85,11 @@ impl DecodePosition {
         if usable.is_empty() {
             return None;
         }
-        self.0
-            .lock()
-            .as_ref()
-            .filter(|(offset, _)| usable.contains(offset))
-            .map(|(_, rest)| rest.clone())
+
+        match &*self.0.lock() {
+            Some((offset, rest)) if usable.contains(offset) => Some(rest.clone()),
+            _ => None,
+        }
     }
 }
 
@@ -126,7 +129,8 @@ impl FetchedBatches {
         let before =
             &self.batches[..self.batches.partition_point(|batch| batch.base_offset() < to)];
         let mut within = before.iter().rev().take_while(|batch| batch.next_offset() > from);
-        Some(within.find(|batch| records_between(batch, from, to) > 0)?.next_offset().min(to))
+        let last = within.find(|batch| records_between(batch, from, to) > 0)?;
+        Some(last.next_offset().min(to))
     }
 
     /// Notes the response that the batches are slices of. Small ones are copied.
@@ -154,6 +158,7 @@ impl FetchedBatches {
         let mut copy =
             Vec::with_capacity(self.batches.iter().map(|batch| batch.bytes().len()).sum());
         self.batches.iter().for_each(|batch| copy.extend_from_slice(batch.bytes()));
+
         // The same bytes were parsed before, so this cannot fail.
         for (batch, copied) in
             self.batches.iter_mut().zip(AnyRecordBatches::new(copy.into()).flatten())
@@ -170,7 +175,7 @@ impl FetchedBatches {
 
     /// Returns the leader epoch to commit with [`next_offset`](Self::next_offset).
     pub fn last_leader_epoch(&self) -> Option<i32> {
-        self.epochs.1
+        self.end_epoch
     }
 
     /// No batches, at a position.
@@ -191,7 +196,8 @@ impl FetchedBatches {
             size: 0,
             memory: 0,
             response: None,
-            epochs: (position.offset_epoch, position.offset_epoch),
+            start_epoch: position.offset_epoch,
+            end_epoch: position.offset_epoch,
             decode_position: DecodePosition::default(),
             origin: BatchOrigin::default(),
         }
@@ -216,10 +222,13 @@ impl FetchedBatches {
             aborted,
             ..Self::empty(partition, topic_id, from)
         };
+
         let error = fetched.read_batches(data.records.unwrap_or_default()).err();
         fetched.batches.shrink_to_fit();
+
         let bytes: usize = fetched.batches.iter().map(|batch| batch.bytes().len()).sum();
         fetched.memory = bytes + size_of_val(&fetched.batches[..]) + size_of::<Self>();
+
         let error =
             error.map(|error| Error::of_records(&fetched.partition, fetched.next_offset, &error));
         (fetched, error)
@@ -231,12 +240,15 @@ impl FetchedBatches {
         for batch in &mut batches {
             let batch = batch?;
             self.next_offset = self.next_offset.max(batch.next_offset());
-            self.epochs.1 = leader_epoch_of(&batch);
+            self.end_epoch = leader_epoch_of(&batch);
             self.batches.push(batch);
         }
         self.size = length - batches.remaining().len();
+
+        if length == 0 || self.next_offset > self.from {
+            return Ok(());
+        }
         match batches.truncated() {
-            _ if length == 0 || self.next_offset > self.from => Ok(()),
             Some(needed) => {
                 Err(RecordsError::Truncated { needed, available: batches.remaining().len() })
             }
@@ -248,7 +260,8 @@ impl FetchedBatches {
 
     /// Whether `next` continues these batches, and one poll can return both.
     pub(super) fn can_append(&self, next: &Self, config: &ConsumerConfig) -> bool {
-        (next.topic_id, next.from) == (self.topic_id, self.next_offset)
+        next.topic_id == self.topic_id
+            && next.from == self.next_offset
             && next.next_offset.saturating_sub(self.from) <= config.max_poll_records
             && self.size + next.size <= config.partition_limit()
     }
@@ -258,9 +271,10 @@ impl FetchedBatches {
     pub(super) fn append(&mut self, mut next: Self) {
         self.leave_response();
         next.leave_response();
+
         self.memory += next.memory;
         self.next_offset = next.next_offset;
-        self.epochs.1 = next.epochs.1;
+        self.end_epoch = next.end_epoch;
         self.high_watermark = next.high_watermark;
         self.size += next.size;
         self.batches.extend(next.batches);
@@ -269,7 +283,7 @@ impl FetchedBatches {
     }
 
     pub(super) fn start(&self) -> FetchPosition {
-        FetchPosition { offset: self.from, offset_epoch: self.epochs.0 }
+        FetchPosition { offset: self.from, offset_epoch: self.start_epoch }
     }
 
     /// Returns the position from which the driver fetches these batches again.
@@ -278,7 +292,7 @@ impl FetchedBatches {
     }
 
     pub(super) fn end(&self) -> FetchPosition {
-        FetchPosition { offset: self.next_offset, offset_epoch: self.epochs.1 }
+        FetchPosition { offset: self.next_offset, offset_epoch: self.end_epoch }
     }
 
     /// Returns the position of an offset in these batches.
@@ -286,9 +300,10 @@ impl FetchedBatches {
         if offset >= self.next_offset {
             return self.end();
         }
+
         let batch =
             self.batches.get(self.batches.partition_point(|batch| batch.next_offset() < offset));
-        FetchPosition { offset, offset_epoch: batch.map_or(self.epochs.1, leader_epoch_of) }
+        FetchPosition { offset, offset_epoch: batch.map_or(self.end_epoch, leader_epoch_of) }
     }
 
     /// Returns at most `max_records` records, beginning at `from`. Only a batch with more records
@@ -296,20 +311,31 @@ impl FetchedBatches {
     pub(super) fn part(&self, from: i64, max_records: i64) -> Self {
         let rest =
             &self.batches[self.batches.partition_point(|batch| batch.next_offset() <= from)..];
+
         let mut count = rest.len();
         let mut records = 0;
         let mut next_offset = self.next_offset;
         for (index, batch) in rest.iter().enumerate() {
-            let first = batch.base_offset().max(from);
             records += records_between(batch, from, i64::MAX);
-            if records > max_records {
-                (count, next_offset) = match rest[..index].last() {
-                    Some(last) if last.next_offset() > from => (index, last.next_offset()),
-                    _ => (index + 1, first.saturating_add(max_records).min(next_offset)),
-                };
-                break;
+            if records <= max_records {
+                continue;
             }
+
+            if let Some(previous) = rest[..index].last()
+                && previous.next_offset() > from
+            {
+                // The part ends between two batches.
+                count = index;
+                next_offset = previous.next_offset();
+            } else {
+                // This batch alone has too many records.
+                let first = batch.base_offset().max(from);
+                count = index + 1;
+                next_offset = first.saturating_add(max_records).min(next_offset);
+            }
+            break;
         }
+
         Self {
             partition: self.partition.clone(),
             from,
@@ -317,10 +343,8 @@ impl FetchedBatches {
             batches: rest[..count].to_vec(),
             size: self.size_before(next_offset).saturating_sub(self.size_before(from)),
             aborted: Vec::new(),
-            epochs: (
-                self.position_at(from).offset_epoch,
-                self.position_at(next_offset).offset_epoch,
-            ),
+            start_epoch: self.position_at(from).offset_epoch,
+            end_epoch: self.position_at(next_offset).offset_epoch,
             decode_position: self.decode_position.clone(),
             origin: BatchOrigin::default(),
             ..*self
@@ -356,8 +380,9 @@ impl FetchedBatches {
         let mut aborted = std::mem::take(&mut self.aborted).into_iter().peekable();
         let mut ongoing = BTreeSet::new();
         let mut offset = self.from;
-        let mut epoch = self.epochs.0;
+        let mut epoch = self.start_epoch;
         let mut damage = None;
+
         self.batches.retain(|batch| {
             if check_crcs && damage.is_none() {
                 damage = batch.check_crc().err();
@@ -365,9 +390,11 @@ impl FetchedBatches {
             if damage.is_some() {
                 return false;
             }
+
             offset = offset.max(batch.next_offset());
             epoch = leader_epoch_of(batch);
             let AnyRecordBatch::Current(batch) = batch else { return true };
+
             while let Some(begun) =
                 aborted.next_if(|begun| begun.first_offset <= batch.header().last_offset())
             {
@@ -385,7 +412,7 @@ impl FetchedBatches {
 
         let Some(source) = damage else { return Ok(()) };
         self.next_offset = offset;
-        self.epochs.1 = epoch;
+        self.end_epoch = epoch;
         Err(Error::of_records(&self.partition, offset, &source))
     }
 }
@@ -400,6 +427,7 @@ fn is_visible(batch: &RecordBatch, aborted: &mut BTreeSet<i64>) -> bool {
         }
         return false;
     }
+
     !(header.attributes.is_transactional() && aborted.contains(&header.producer_id))
 }
 
@@ -525,12 +553,14 @@ impl ResponseCompactor {
     /// Returns whether to search before `next` is queued. If only part of a response were queued, a
     /// search would mistake it for a sparse one.
     pub(super) fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
-        let Some(response) = next.response.filter(|response| response.number > self.newest_number)
-        else {
+        let Some(response) = next.response else { return false };
+        if response.number <= self.newest_number {
             return false;
-        };
+        }
+
         self.newest_number = response.number;
         self.received_bytes += response.size;
+
         let is_due = self.received_bytes / SEARCH_BYTES_PER_PARTITION >= partitions;
         if is_due {
             self.received_bytes = 0;
@@ -548,18 +578,24 @@ impl SparseResponses {
     /// the application may be reading it.
     pub(super) fn find<'a>(held: impl Iterator<Item = &'a FetchedBatches>) -> Self {
         let mut needed: BTreeMap<SharedResponse, usize> = BTreeMap::new();
-        for (response, size) in held.filter_map(|fetched| Some((fetched.response?, fetched.size))) {
-            *needed.entry(response).or_default() += size;
+        for fetched in held {
+            if let Some(response) = fetched.response {
+                *needed.entry(response).or_default() += fetched.size;
+            }
         }
-        let sparse =
-            needed.into_iter().rev().filter(|(response, bytes)| *bytes < response.size / 2);
-        let mut nodes = BTreeSet::new();
-        Self(
-            sparse
-                .map(|(response, _)| response)
-                .filter(|response| !nodes.insert(response.node))
-                .collect(),
-        )
+
+        let mut sparse = BTreeSet::new();
+        let mut seen_nodes = BTreeSet::new();
+        for (response, bytes) in needed.into_iter().rev() {
+            if bytes >= response.size / 2 {
+                continue;
+            }
+            let is_newest = seen_nodes.insert(response.node);
+            if !is_newest {
+                sparse.insert(response);
+            }
+        }
+        Self(sparse)
     }
 
     /// Copies batches if they are part of a sparse response.
@@ -628,6 +664,7 @@ pub(super) mod tests {
         *damaged.last_mut().expect("a byte") ^= 1;
         let (mut fetched, error) = read(10, [batch_at(10), damaged, batch_at(12)].concat());
         assert!(error.is_none(), "the driver checks only the headers");
+
         let error = fetched.verify(true).expect_err("a wrong checksum");
         assert_eq!(
             (error.kind(), error.offset()),
@@ -658,6 +695,7 @@ pub(super) mod tests {
             end(4, 2, true),
             end(5, 1, true),
         ];
+
         let aborted = AbortedTransaction { producer_id: 1, first_offset: 0 };
         for (aborted, visible) in [(Some(vec![aborted]), vec![1, 3]), (None, vec![0, 1, 3])] {
             let records = Some(log.concat().into());

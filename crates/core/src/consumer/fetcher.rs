@@ -27,7 +27,7 @@ use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::Traffic;
 use crate::network::{
     ClientRequest, FetchBounds, FetchSample, Lane, NodeStateChange, PARTITION_FETCH_BYTES,
-    RequestToken, StateChange,
+    RequestFailure, RequestToken, StateChange,
 };
 use crate::time::Instant;
 use crate::warnings::{Activity, FailureStreak};
@@ -92,6 +92,22 @@ struct FetchInFlight {
     is_replaceable: bool,
 }
 
+/// The broker from which a partition is fetched, and the parameters of the fetch.
+#[derive(Clone, Copy, Debug)]
+struct FetchTarget {
+    node: NodeId,
+    fetch: PartitionFetch,
+}
+
+/// A fetch that has failed as a whole, and will be retried.
+struct FailedFetch {
+    error: Error,
+    /// Whether the error concerns only the session, so that a new one is likely to succeed.
+    is_session_lost: bool,
+    /// Whether no response has arrived.
+    is_unanswered: bool,
+}
+
 impl Fetcher {
     pub(super) fn new(config: &Arc<ConsumerConfig>) -> Self {
         Self {
@@ -117,30 +133,33 @@ impl Fetcher {
             turn.client.network.metrics().lock().remove_partition(&partition);
         }
         connect_early(&partition, turn);
+
         let mut target = target_of(&partition, turn);
-        if let Some((node, _)) =
-            target.take_if(|(node, _)| turn.state.buffer.is_behind(&partition, *node))
+        if let Some(FetchTarget { node, .. }) = target
+            && turn.state.buffer.is_behind(&partition, node)
         {
             self.nodes.entry(node).or_default().reader_behind_at = Some(turn.now);
+            target = None;
         }
-        let before = self.placed.get(&partition).copied();
-        if let Some(before) = before.filter(|before| target.is_none_or(|(node, _)| node != *before))
+
+        if let Some(&before) = self.placed.get(&partition)
+            && target.map(|target| target.node) != Some(before)
             && let Some(node) = self.nodes.get_mut(&before)
         {
             node.session.remove(&partition);
             node.unreported.remove(&partition);
         }
-        match target {
-            Some((node, fetch)) => {
-                let NodeFetch { session, unreported, .. } = self.nodes.entry(node).or_default();
-                session.insert(&partition, fetch);
-                if turn.state.subscription.get(&partition).is_some_and(|known| !known.is_reported) {
-                    unreported.insert(partition.clone());
-                }
-                self.placed.insert(partition, node);
-            }
-            None => drop(self.placed.remove(&partition)),
+
+        let Some(FetchTarget { node, fetch }) = target else {
+            self.placed.remove(&partition);
+            return;
+        };
+        let NodeFetch { session, unreported, .. } = self.nodes.entry(node).or_default();
+        session.insert(&partition, fetch);
+        if is_unreported(&partition, turn) {
+            unreported.insert(partition.clone());
         }
+        self.placed.insert(partition, node);
     }
 
     /// Resets the position (auto.offset.reset) when a topic was deleted and recreated, because it
@@ -151,10 +170,13 @@ impl Fetcher {
         if known.topic_id.is_zero() {
             turn.state.buffer.note_topic_id(known.id, partition, topic_id);
         }
-        if !turn.state.subscription.update_topic_id(partition, topic_id) {
+
+        let is_recreated = turn.state.subscription.update_topic_id(partition, topic_id);
+        if !is_recreated {
             turn.poll_again |= turn.state.subscription.has_unpositioned();
             return;
         }
+
         if self.config.reset_lookup().is_some() {
             turn.state.subscription.await_reset(partition, ResetReason::TopicRecreated);
             turn.poll_again = true;
@@ -172,6 +194,7 @@ impl Fetcher {
             return Instant::FAR_FUTURE;
         };
         let lane = (id, Lane::Fetch);
+
         if node.in_flight.is_some_and(|fetch| fetch.is_replaceable) {
             return turn.client.network.abandon_slow_response(lane, turn.now);
         }
@@ -181,7 +204,7 @@ impl Fetcher {
         if turn.now < node.retry_at {
             return node.retry_at;
         }
-        let config = &self.config;
+
         // If the buffer is full, no timer is needed: the application wakes the driver when it has
         // read enough.
         let Some(room) = turn.state.buffer.room(id, brokers) else { return Instant::FAR_FUTURE };
@@ -191,52 +214,9 @@ impl Fetcher {
         if !turn.client.network.can_send(lane, turn.now) {
             return Instant::FAR_FUTURE;
         }
-        // A reader that was behind a moment ago will soon need records again. Keep this fetch
-        // short, so that the reader does not have to wait for a long poll of idle partitions.
-        let wait = node.reader_behind_at.map_or(Duration::MAX, |at| (turn.now - at).max(WAIT_MIN));
-        let min_response = usize::try_from(config.fetch_min_bytes).unwrap_or(0);
-        let sizes = turn.client.network.sizes(lane).fetch_sizes(FetchBounds {
-            min_response,
-            max_response: room,
-            partition: config
-                .max_partition_fetch_bytes
-                .map(|bytes| usize::try_from(bytes).unwrap_or(0)),
-            max_grown_partition: turn.state.buffer.reader_share(),
-        });
-        let fetch_bytes = sizes.response.min(sizes.partition.saturating_mul(node.session.len()));
-        let mut request = FetchRequest {
-            replica_id: -1,
-            max_wait_ms: i32::try_from(config.fetch_max_wait.min(wait).as_millis())
-                .unwrap_or(i32::MAX),
-            min_bytes: config.fetch_min_bytes,
-            max_bytes: i32::try_from(sizes.response).unwrap_or(i32::MAX),
-            isolation_level: config.isolation_level.to_wire(),
-            ..Default::default()
-        };
-        if turn.now >= self.name_rack_at {
-            request.rack_id.clone_from(&config.rack);
-        }
-        let newest = node
-            .session
-            .next_request(i32::try_from(sizes.partition).unwrap_or(i32::MAX), &mut request);
-        node.unreported_in_flight = std::mem::take(&mut node.unreported);
-        if !node.session.is_incremental() {
-            for partition in std::mem::take(&mut node.unreported_in_flight) {
-                turn.state.subscription.mark_reported(&partition);
-            }
-        }
-        let request = ClientRequest {
-            versions: VersionRange::new(0, newest),
-            may_wait: config.fetch_max_wait,
-            may_repeat: true,
-            fetch_bytes: Some(fetch_bytes),
-            ..ClientRequest::new(request, config.client.request_timeout + config.fetch_max_wait)
-        };
-        let is_replaceable =
-            sizes.response > PARTITION_FETCH_BYTES && min_response <= PARTITION_FETCH_BYTES / 2;
-        let token = turn.client.send(lane, request, turn.now).ok();
-        node.in_flight =
-            token.map(|token| FetchInFlight { token, sent_at: turn.now, is_replaceable });
+
+        let rack = if turn.now >= self.name_rack_at { self.config.rack.as_str() } else { "" };
+        node.send_fetch(id, room, rack, &self.config, turn);
         Instant::FAR_FUTURE
     }
 
@@ -244,9 +224,11 @@ impl Fetcher {
     /// get no error from a fetch.
     fn report_topic_errors(&mut self, turn: &Turn<'_, ConsumerState>) {
         let metadata = &turn.client.metadata;
-        if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
+        let version = metadata.version();
+        if std::mem::replace(&mut self.metadata_version, version) == version {
             return;
         }
+
         for (topic, code) in refused_topics(metadata) {
             for partition in turn.state.subscription.partitions_of(topic) {
                 turn.state.report(&partition, errors::partition_refused(&partition, code));
@@ -259,9 +241,12 @@ impl Fetcher {
         if turn.now < self.touch_topics_at {
             return;
         }
+
         let interval = (self.config.client.metadata_max_idle / 2).max(Duration::from_secs(1));
         self.touch_topics_at = turn.now + interval;
+
         let mut last = None;
+        // The partitions are sorted by topic, so each topic is looked up once.
         for TopicPartition { topic, .. } in turn.state.subscription.partitions() {
             if last.replace(topic) != Some(topic)
                 && let Some(known) = turn.client.metadata.cluster().topic(topic)
@@ -284,6 +269,7 @@ impl Fetcher {
         // returned to the leader is dropped.
         let two_fetches = (self.config.fetch_max_wait + self.config.client.request_timeout) * 2;
         let valid_until = turn.now + self.config.client.metadata_max_age.max(two_fetches);
+
         let info = turn.client.metadata.cluster().partition(&partition.topic, partition.partition);
         if is_online(info, follower) && !turn.client.network.is_unresponsive(follower) {
             turn.state.subscription.read_from_follower(partition, follower, valid_until);
@@ -305,63 +291,206 @@ impl Fetcher {
         let mut totals = FetchTotals::default();
         let mut sample = FetchSample::default();
         let is_distant = turn.client.network.sizes((id, Lane::Fetch)).is_distant();
+
         for topic in response.responses {
             for mut data in topic.partitions {
-                if self.config.isolation_level == IsolationLevel::ReadCommitted
-                    && data.last_stable_offset >= 0
-                {
+                // With read_committed, the readable part of the log ends at the last stable offset.
+                let reads_committed = self.config.isolation_level == IsolationLevel::ReadCommitted;
+                if reads_committed && data.last_stable_offset >= 0 {
                     data.high_watermark = data.last_stable_offset;
                 }
-                let index = data.partition_index;
-                let session = self.nodes.get(&id).map(|node| &node.session);
-                let requested = session
-                    .and_then(|session| session.requested(&topic.topic, topic.topic_id, index));
+
+                let Some(node) = self.nodes.get(&id) else { continue };
+                let requested =
+                    node.session.requested(&topic.topic, topic.topic_id, data.partition_index);
+                let Some((partition, offset)) = requested else { continue };
                 // If the response contains a partition twice, ignore the second one.
-                let is_current = |partition: &TopicPartition, offset| {
-                    turn.state.subscription.get(partition).is_some_and(|known| {
-                        known.state == FetchState::Fetching && known.position.offset == offset
-                    })
-                };
-                if let Some((partition, _)) =
-                    requested.filter(|(partition, at)| is_current(partition, *at))
-                {
-                    turn.state.subscription.mark_reported(&partition);
-                    if data.error_code.is_ok() && data.preferred_read_replica >= 0 {
-                        self.read_from_follower(&partition, data.preferred_read_replica, turn);
-                        continue;
-                    }
-                    if let Some(records) =
-                        data.records.as_ref().filter(|records| !records.is_empty())
-                    {
-                        sample.add(records);
-                        sample.was_awaited = sample.was_awaited
-                            || is_distant && turn.state.buffer.is_awaited(&partition);
-                    }
-                    handle_partition(
-                        shared,
-                        &partition,
-                        topic.topic_id,
-                        data,
-                        &endpoints,
-                        &mut totals,
-                        turn,
-                    );
+                if !is_fetching_at(&partition, offset, turn) {
+                    continue;
                 }
+                turn.state.subscription.mark_reported(&partition);
+
+                if data.error_code.is_ok() && data.preferred_read_replica >= 0 {
+                    self.read_from_follower(&partition, data.preferred_read_replica, turn);
+                    continue;
+                }
+
+                if let Some(records) = &data.records
+                    && !records.is_empty()
+                {
+                    sample.add(records);
+                    if is_distant && !sample.was_awaited {
+                        sample.was_awaited = turn.state.buffer.is_awaited(&partition);
+                    }
+                }
+                handle_partition(
+                    shared,
+                    &partition,
+                    topic.topic_id,
+                    data,
+                    &endpoints,
+                    &mut totals,
+                    turn,
+                );
             }
         }
         turn.client.network.note_fetched_records(id, sample, took);
+
         if let Some(node) = self.nodes.get_mut(&id) {
             // An incremental response omits unchanged partitions, even newly assigned ones. Only a
             // full fetch tells us their high watermark.
-            if std::mem::take(&mut node.unreported_in_flight).iter().any(|partition| {
-                turn.state.subscription.get(partition).is_some_and(|known| !known.is_reported)
-            }) {
+            let expected = std::mem::take(&mut node.unreported_in_flight);
+            if expected.iter().any(|partition| is_unreported(partition, turn)) {
                 node.session.restart();
             }
         }
+
         turn.client.network.metrics().observe(id, Traffic::Throttle(response.throttle_time_ms));
         totals.record(response.throttle_time_ms, &mut turn.client.network.metrics().lock());
     }
+}
+
+impl NodeFetch {
+    /// Sends the next fetch of the session, for a response of at most `room` bytes.
+    fn send_fetch(
+        &mut self,
+        id: NodeId,
+        room: usize,
+        rack: &str,
+        config: &ConsumerConfig,
+        turn: &mut Turn<'_, ConsumerState>,
+    ) {
+        let lane = (id, Lane::Fetch);
+        let min_response = usize::try_from(config.fetch_min_bytes).unwrap_or(0);
+        let sizes = turn.client.network.sizes(lane).fetch_sizes(FetchBounds {
+            min_response,
+            max_response: room,
+            partition: config
+                .max_partition_fetch_bytes
+                .map(|bytes| usize::try_from(bytes).unwrap_or(0)),
+            max_grown_partition: turn.state.buffer.reader_share(),
+        });
+        let fetch_bytes = sizes.response.min(sizes.partition.saturating_mul(self.session.len()));
+
+        // A reader that was behind a moment ago will soon need records again. Keep this fetch
+        // short, so that the reader does not have to wait for a long poll of idle partitions.
+        let max_wait = match self.reader_behind_at {
+            Some(behind_at) => (turn.now - behind_at).max(WAIT_MIN).min(config.fetch_max_wait),
+            None => config.fetch_max_wait,
+        };
+
+        let mut request = FetchRequest {
+            replica_id: -1,
+            max_wait_ms: i32::try_from(max_wait.as_millis()).unwrap_or(i32::MAX),
+            min_bytes: config.fetch_min_bytes,
+            max_bytes: i32::try_from(sizes.response).unwrap_or(i32::MAX),
+            isolation_level: config.isolation_level.to_wire(),
+            rack_id: rack.to_owned(),
+            ..Default::default()
+        };
+        let partition_max_bytes = i32::try_from(sizes.partition).unwrap_or(i32::MAX);
+        let newest_version = self.session.next_request(partition_max_bytes, &mut request);
+
+        // Only an incremental response may omit partitions, so a full fetch needs no check later.
+        self.unreported_in_flight = std::mem::take(&mut self.unreported);
+        if !self.session.is_incremental() {
+            for partition in std::mem::take(&mut self.unreported_in_flight) {
+                turn.state.subscription.mark_reported(&partition);
+            }
+        }
+
+        let request = ClientRequest {
+            versions: VersionRange::new(0, newest_version),
+            may_wait: config.fetch_max_wait,
+            may_repeat: true,
+            fetch_bytes: Some(fetch_bytes),
+            ..ClientRequest::new(request, config.client.request_timeout + config.fetch_max_wait)
+        };
+        let is_replaceable =
+            sizes.response > PARTITION_FETCH_BYTES && min_response <= PARTITION_FETCH_BYTES / 2;
+        let token = turn.client.send(lane, request, turn.now).ok();
+        self.in_flight =
+            token.map(|token| FetchInFlight { token, sent_at: turn.now, is_replaceable });
+    }
+
+    /// Handles the error code of a whole response.
+    fn handle_refusal(&mut self, id: NodeId, code: ErrorCode, turn: &mut Turn<'_, ConsumerState>) {
+        if !code.is_unknown() && !code.is_retriable() {
+            for partition in self.session.partitions() {
+                turn.state
+                    .report(partition, errors::fetch_failed(partition, Error::from_code(code)));
+            }
+        }
+
+        let failed = FailedFetch {
+            error: Error::from_code(code),
+            is_session_lost: is_session_error(code),
+            is_unanswered: false,
+        };
+        self.schedule_retry(id, &failed, turn);
+    }
+
+    /// Handles a fetch without a usable response.
+    fn handle_failure(
+        &mut self,
+        id: NodeId,
+        failure: RequestFailure,
+        is_unanswered: bool,
+        turn: &mut Turn<'_, ConsumerState>,
+    ) {
+        // The broker may or may not have applied the request's changes to the session.
+        self.session.restart();
+
+        if !is_retriable_failure(&failure) {
+            for partition in self.session.partitions() {
+                turn.state.fail(partition, errors::fetch_failed(partition, failure.clone().into()));
+            }
+            return;
+        }
+
+        let failed = FailedFetch { error: failure.into(), is_session_lost: false, is_unanswered };
+        self.schedule_retry(id, &failed, turn);
+    }
+
+    fn schedule_retry(
+        &mut self,
+        id: NodeId,
+        failed: &FailedFetch,
+        turn: &mut Turn<'_, ConsumerState>,
+    ) {
+        let error = &failed.error;
+        tracing::debug!(node = id, %error, "a fetch failed and will be retried");
+
+        let may_be_too_large = failed.is_unanswered && self.failures >= SIZE_ADVICE_AFTER_FAILURES;
+        let advice = if may_be_too_large { SIZE_ADVICE } else { "" };
+        let subject = format_args!("broker {id}");
+        let cause = format_args!("{error}{advice}");
+        turn.client.warnings().note_failure(
+            &mut self.streak,
+            Activity::Fetch,
+            subject,
+            cause,
+            turn.now,
+        );
+
+        // Request a new session at once, but use the backoff if that fails again.
+        if !failed.is_session_lost || self.failures > 0 {
+            self.retry_at = turn.now + turn.client.backoff().after(self.failures);
+            turn.client.metadata.request_update(RefreshReason::Requested);
+        }
+        self.failures = self.failures.saturating_add(1);
+    }
+}
+
+/// Whether a partition is assigned, and no response has contained it since its assignment or seek.
+fn is_unreported(partition: &TopicPartition, turn: &Turn<'_, ConsumerState>) -> bool {
+    turn.state.subscription.get(partition).is_some_and(|known| !known.is_reported)
+}
+
+/// Whether the consumer still wants the records of a partition from this offset on.
+fn is_fetching_at(partition: &TopicPartition, offset: i64, turn: &Turn<'_, ConsumerState>) -> bool {
+    let Some(known) = turn.state.subscription.get(partition) else { return false };
+    known.state == FetchState::Fetching && known.position.offset == offset
 }
 
 /// Handles the part of a fetch response for one partition.
@@ -381,74 +510,93 @@ fn handle_partition(
     let id = known.id;
     let position = known.position;
     let follower = known.read_replica(turn.now).filter(|replica| *replica == node);
-    if data.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
-        turn.client.network.note_wrong_broker(node, turn.now);
+
+    if !data.error_code.is_ok() {
+        return handle_partition_error(node, partition, position.offset, &data, endpoints, turn);
     }
-    match data.error_code {
-        ErrorCode::NONE => turn.state.subscription.note_success(partition),
-        code => {
-            let cause = format_args!("broker {node} answers {code}: {}", code.message());
-            report_failure(partition, cause, turn);
-        }
-    }
-    // After an error from a follower, retry at the leader, because the follower might not have the
-    // newest records yet.
-    if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
-        return retry_later(partition, turn);
-    }
-    match data.error_code {
-        ErrorCode::NONE => {}
-        ErrorCode::OFFSET_OUT_OF_RANGE => {
-            return turn.state.subscription.await_reset(partition, ResetReason::OutOfRange);
-        }
-        // A refresh does not help: the broker lags behind the metadata, or has a problem of its
-        // own.
-        code @ ErrorCode::UNKNOWN_LEADER_EPOCH => {
-            tracing::info!(%partition, %code, "the fetch failed and will be retried");
-            return retry_later(partition, turn);
-        }
-        // Java's consumer only logs an unknown error code, whereas librdkafka reports it to the
-        // application, as the last match arm does.
-        code if code.is_unknown() && !turn.state.buffer.handling().is_librdkafka() => {
-            tracing::info!(%partition, %code, "the fetch failed and will be retried");
-            return retry_later(partition, turn);
-        }
-        // The leader may be unable to read its disk for a long time, so the application must learn
-        // of it. But another leader may succeed.
-        ErrorCode::CORRUPT_MESSAGE => {
-            turn.state.report(partition, errors::corrupt_message(partition, position.offset));
-            return retry_later(partition, turn);
-        }
-        code if code.is_retriable() => {
-            tracing::debug!(%partition, %code, "the fetch failed and will be retried");
-            let hint = LeaderHint {
-                leader_id: data.current_leader.leader_id,
-                leader_epoch: data.current_leader.leader_epoch,
-            };
-            let TopicPartition { topic, partition: index } = partition;
-            retry_later(partition, turn);
-            if !turn.client.metadata.apply_leader_hint(topic, *index, hint, endpoints) {
-                turn.client.metadata.request_update(RefreshReason::Stale(code));
-            }
-            return;
-        }
-        code => {
-            turn.state.report(partition, errors::partition_refused(partition, code));
-            return retry_later(partition, turn);
-        }
-    }
+    turn.state.subscription.note_success(partition);
+
     let (mut fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
     fetched.set_response(shared);
     totals.add(&fetched, follower, turn.client.network.metrics());
+
     let end = fetched.end();
-    if !turn.state.buffer.push(id, node, fetched) {
+    let is_accepted = turn.state.buffer.push(id, node, fetched);
+    if !is_accepted {
         return;
     }
+
     if end != position {
         turn.state.subscription.advance(partition, end);
     }
     if let Some(error) = error {
         turn.state.fail(partition, error);
+    }
+}
+
+/// Handles the error code that a broker has returned for the fetch of a partition at `offset`.
+fn handle_partition_error(
+    node: NodeId,
+    partition: &TopicPartition,
+    offset: i64,
+    data: &PartitionData,
+    endpoints: &[Node],
+    turn: &mut Turn<'_, ConsumerState>,
+) {
+    let code = data.error_code;
+    if code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+        turn.client.network.note_wrong_broker(node, turn.now);
+    }
+    let cause = format_args!("broker {node} answers {code}: {}", code.message());
+    report_failure(partition, cause, turn);
+
+    // After an error from a follower, retry at the leader, because the follower might not have the
+    // newest records yet.
+    let was_follower = turn.state.subscription.read_from_leader(partition);
+    if was_follower {
+        return retry_later(partition, turn);
+    }
+
+    match code {
+        ErrorCode::OFFSET_OUT_OF_RANGE => {
+            turn.state.subscription.await_reset(partition, ResetReason::OutOfRange);
+        }
+        // A refresh does not help: the broker lags behind the metadata, or has a problem of its
+        // own.
+        ErrorCode::UNKNOWN_LEADER_EPOCH => {
+            tracing::info!(%partition, %code, "the fetch failed and will be retried");
+            retry_later(partition, turn);
+        }
+        // Java's consumer only logs an unknown error code, whereas librdkafka reports it to the
+        // application, as the last match arm does.
+        _ if code.is_unknown() && !turn.state.buffer.handling().is_librdkafka() => {
+            tracing::info!(%partition, %code, "the fetch failed and will be retried");
+            retry_later(partition, turn);
+        }
+        // The leader may be unable to read its disk for a long time, so the application must learn
+        // of it. But another leader may succeed.
+        ErrorCode::CORRUPT_MESSAGE => {
+            turn.state.report(partition, errors::corrupt_message(partition, offset));
+            retry_later(partition, turn);
+        }
+        _ if code.is_retriable() => {
+            tracing::debug!(%partition, %code, "the fetch failed and will be retried");
+            retry_later(partition, turn);
+
+            // If the response names the new leader (KIP-951), no refresh is needed.
+            let hint = LeaderHint {
+                leader_id: data.current_leader.leader_id,
+                leader_epoch: data.current_leader.leader_epoch,
+            };
+            let TopicPartition { topic, partition: index } = partition;
+            if !turn.client.metadata.apply_leader_hint(topic, *index, hint, endpoints) {
+                turn.client.metadata.request_update(RefreshReason::Stale(code));
+            }
+        }
+        _ => {
+            turn.state.report(partition, errors::partition_refused(partition, code));
+            retry_later(partition, turn);
+        }
     }
 }
 
@@ -486,33 +634,33 @@ fn connect_early(partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>)
 fn target_of(
     partition: &TopicPartition,
     turn: &mut Turn<'_, ConsumerState>,
-) -> Option<(NodeId, PartitionFetch)> {
+) -> Option<FetchTarget> {
     let known = turn.state.subscription.get(partition)?;
     if !known.is_fetchable(turn.now) {
         return None;
     }
     let offset = known.position.offset;
+
     let cluster = turn.client.metadata.cluster();
     let topic_id = known.wanted_topic_id(&partition.topic, cluster);
-    // Either the next assignment revokes the partition, or the metadata is outdated.
-    if cluster
+    let has_other_id = cluster
         .topic_id(&partition.topic)
-        .is_some_and(|current| !current.is_zero() && current != topic_id)
-    {
+        .is_some_and(|current| !current.is_zero() && current != topic_id);
+    if has_other_id {
+        // Either the next assignment revokes the partition, or the metadata is outdated.
         turn.client.metadata.request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
-        report_failure(
-            partition,
-            "the assignment and the metadata have different ids for the topic",
-            turn,
-        );
+        let cause = "the assignment and the metadata have different ids for the topic";
+        report_failure(partition, cause, turn);
         retry_later(partition, turn);
         return None;
     }
+
     let info = cluster.partition(&partition.topic, partition.partition);
     let leader_epoch = info.and_then(|info| info.leader_epoch);
     let follower = known.read_replica(turn.now).filter(|replica| {
         is_online(info, *replica) && !turn.client.network.is_unresponsive(*replica)
     });
+
     let Some(leader) =
         cluster.leader(&partition.topic, partition.partition).map(|leader| leader.id)
     else {
@@ -523,21 +671,24 @@ fn target_of(
         retry_later(partition, turn);
         return None;
     };
+
     if turn.state.subscription.is_leader_replaced(partition, leader_epoch, turn.now) {
         turn.client.metadata.request_update(RefreshReason::OlderEpoch);
-        report_failure(
-            partition,
-            "the metadata has an older leader epoch than the last records",
-            turn,
-        );
+        let cause = "the metadata has an older leader epoch than the last records";
+        report_failure(partition, cause, turn);
         retry_later(partition, turn);
         return None;
     }
+
     if turn.state.subscription.await_validation(partition, leader_epoch) {
         turn.poll_again = true;
         return None;
     }
-    Some((follower.unwrap_or(leader), PartitionFetch { topic_id, leader_epoch, offset }))
+
+    Some(FetchTarget {
+        node: follower.unwrap_or(leader),
+        fetch: PartitionFetch { topic_id, leader_epoch, offset },
+    })
 }
 
 impl RequestManager<ConsumerState> for Fetcher {
@@ -545,6 +696,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         if let Some(close_at) = self.close_at {
             return close_at;
         }
+
         self.report_topic_errors(turn);
         let timeout = self.config.missing_topic_timeout;
         for topic in self.missing_topics.take_expired(timeout, &turn.client.metadata) {
@@ -552,10 +704,12 @@ impl RequestManager<ConsumerState> for Fetcher {
                 turn.state.fail(&partition, errors::topic_deleted(&partition));
             }
         }
+
         for partition in turn.state.subscription.take_changed(turn.now) {
             self.place(partition, turn);
         }
         self.touch_topics(turn);
+
         let poll_at = turn.state.subscription.next_retry_at().min(self.touch_topics_at);
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         nodes.into_iter().map(|id| self.fetch(id, turn)).fold(poll_at, Instant::min)
@@ -563,72 +717,37 @@ impl RequestManager<ConsumerState> for Fetcher {
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ConsumerState>) {
         if self.close_at.is_some() {
-            let closing = self.nodes.values_mut().map(|node| &mut node.closing);
-            return closing
-                .for_each(|closing| *closing = closing.filter(|token| *token != completion.token));
+            for node in self.nodes.values_mut() {
+                node.closing.take_if(|token| *token == completion.token);
+            }
+            return;
         }
-        let is_of =
+
+        let has_sent_it =
             |node: &NodeFetch| node.in_flight.is_some_and(|fetch| fetch.token == completion.token);
-        let Some((id, node)) = self.nodes.iter_mut().find(|(_, node)| is_of(node)) else { return };
-        let id = *id;
+        let Some((&id, node)) = self.nodes.iter_mut().find(|(_, node)| has_sent_it(node)) else {
+            return;
+        };
         let took = node.in_flight.take().map_or(Duration::ZERO, |fetch| turn.now - fetch.sent_at);
-        let (error, is_session_lost) =
-            match turn.client.decode::<FetchRequest>(&completion, turn.now) {
-                Ok(response) => match node.session.handle_response(&response) {
-                    Ok(()) => {
-                        node.failures = 0;
-                        node.streak.end();
-                        self.responses += 1;
-                        let size =
-                            completion.result.as_ref().map_or(0, |response| response.body.len());
-                        let shared = SharedResponse::new(self.responses, id, size, &response);
-                        return self.handle_response(shared, response, took, turn);
-                    }
-                    Err(code) => {
-                        if !code.is_unknown() && !code.is_retriable() {
-                            for partition in node.session.partitions() {
-                                turn.state.report(
-                                    partition,
-                                    errors::fetch_failed(partition, Error::from_code(code)),
-                                );
-                            }
-                        }
-                        (Error::from_code(code), is_session_error(code))
-                    }
-                },
-                Err(failure) => {
-                    node.session.restart();
-                    if !is_retriable_failure(&failure) {
-                        for partition in node.session.partitions() {
-                            turn.state.fail(
-                                partition,
-                                errors::fetch_failed(partition, failure.clone().into()),
-                            );
-                        }
-                        return;
-                    }
-                    (failure.into(), false)
-                }
-            };
-        tracing::debug!(node = id, %error, "a fetch failed and will be retried");
-        let may_be_too_large =
-            completion.result.is_err() && node.failures >= SIZE_ADVICE_AFTER_FAILURES;
-        let advice = if may_be_too_large { SIZE_ADVICE } else { "" };
-        let subject = format_args!("broker {id}");
-        let cause = format_args!("{error}{advice}");
-        turn.client.warnings().note_failure(
-            &mut node.streak,
-            Activity::Fetch,
-            subject,
-            cause,
-            turn.now,
-        );
-        // Request a new session at once, but use the backoff if that fails again.
-        if !is_session_lost || node.failures > 0 {
-            node.retry_at = turn.now + turn.client.backoff().after(node.failures);
-            turn.client.metadata.request_update(RefreshReason::Requested);
+
+        let response = match turn.client.decode::<FetchRequest>(&completion, turn.now) {
+            Ok(response) => response,
+            Err(failure) => {
+                let is_unanswered = completion.result.is_err();
+                return node.handle_failure(id, failure, is_unanswered, turn);
+            }
+        };
+        if let Err(code) = node.session.handle_response(&response) {
+            return node.handle_refusal(id, code, turn);
         }
-        node.failures = node.failures.saturating_add(1);
+
+        node.failures = 0;
+        node.streak.end();
+        self.responses += 1;
+
+        let size = completion.result.as_ref().map_or(0, |response| response.body.len());
+        let shared = SharedResponse::new(self.responses, id, size, &response);
+        self.handle_response(shared, response, took, turn);
     }
 
     /// Returns to the leader of partitions whose follower does not respond or is gone.
@@ -642,6 +761,7 @@ impl RequestManager<ConsumerState> for Fetcher {
         if !is_lost {
             return;
         }
+
         for (partition, _) in self.placed.iter().filter(|(_, node)| **node == change.node.id) {
             if turn.state.subscription.read_from_leader(partition) {
                 self.name_rack_at = turn.now + self.config.client.metadata_max_age;
@@ -652,13 +772,16 @@ impl RequestManager<ConsumerState> for Fetcher {
     /// Closes the fetch sessions (KIP-227). This uses another connection than the fetches, because
     /// the last fetch may still wait for records.
     fn close(&mut self, turn: &mut Turn<'_, ConsumerState>) -> bool {
-        if turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT) {
+        let close_at = *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT);
+        if turn.now >= close_at {
             return true;
         }
+
         let network = &turn.client.network;
         let now = turn.now;
         self.nodes
             .retain(|id, _| !network.is_unresponsive(*id) && !network.connection_failed(*id, now));
+
         let mut is_done = true;
         for (id, node) in self.nodes.iter_mut() {
             if node.session.is_open() && turn.client.network.ready(*id, now) {

@@ -27,7 +27,10 @@ impl MissingTopics {
         if let Some(answered_at) = metadata.missing_topic_answered_at(topic)
             && !self.since.contains_key(topic)
         {
-            tracing::warn!(%topic, "the topic does not exist; the consumer will read it once it is created");
+            tracing::warn!(
+                %topic,
+                "the topic does not exist; the consumer will read it once it is created"
+            );
             self.since.insert(Arc::clone(topic), answered_at);
         }
     }
@@ -82,6 +85,7 @@ impl TopicIdCheck {
             .cluster()
             .topics()
             .find(|topic| topic.id.is_zero() && !topic.partitions.is_empty());
+
         let was_reported = std::mem::replace(&mut self.is_reported, without_id.is_some());
         if was_reported {
             None

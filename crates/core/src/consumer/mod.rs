@@ -77,10 +77,11 @@ impl ConsumerState {
                 self.subscription.remove(&partition);
                 continue;
             };
-            if self.subscription.apply(&partition, wanted) {
-                let is_committed = wanted.start == FetchStart::At(StartAt::Committed);
-                self.group.unpositioned.extend(is_committed.then_some(partition));
-                needs_committed |= is_committed;
+
+            let is_restarted = self.subscription.apply(&partition, wanted);
+            if is_restarted && wanted.start == FetchStart::At(StartAt::Committed) {
+                self.group.unpositioned.insert(partition);
+                needs_committed = true;
             }
         }
         needs_committed
@@ -154,6 +155,7 @@ impl ConsumerEngine {
         config.client.allow_auto_create_topics.get_or_insert(false);
         config.client.max_in_flight = IN_FLIGHT_MAX;
         let config = Arc::new(config);
+
         let buffer = Arc::new(FetchBuffer::new(&config));
         buffer.randomize_ids(seed);
         let subscription = SubscriptionState::new(&config.client);
@@ -161,6 +163,7 @@ impl ConsumerEngine {
         let state = ConsumerState { subscription, buffer: Arc::clone(&buffer), group };
         let (engine, client) =
             Self::without_managers(&config.client, MetadataTopics::Wanted, state, seed, now);
+
         let instance_id = instance_id.unwrap_or_default();
         for (name, value) in [
             ("client_rack", &*config.rack),
@@ -169,11 +172,13 @@ impl ConsumerEngine {
         ] {
             client.metrics().lock().describe_client(name, value);
         }
+
         let (calls, new_calls) = CallQueue::new(client.signal());
         let offsets = OffsetsManager::new(&config, new_calls, clock);
         let (engine, handle) =
             add_group(engine, ConsumerHandle { client, calls, buffer: Arc::clone(&buffer) });
         let engine = engine.with(offsets).with(Fetcher::new(&config));
+
         let role =
             if group_id.is_empty() { MetricsRole::Consumer } else { MetricsRole::GroupMember };
         let probe = move |sensors: &mut _| fetch_metrics::probe_positions(&buffer, sensors);

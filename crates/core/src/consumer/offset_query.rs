@@ -1,6 +1,7 @@
 //! [`OffsetQuery`]: looks up offsets of many partitions. Only the leader of a partition can answer.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,8 +72,12 @@ pub(super) struct QueriedOffset {
     pub(super) outcome: QueryOutcome,
 }
 
-/// A partition in a request, with its leader epoch.
-type PartitionTarget = (TopicPartition, Option<i32>, OffsetTarget);
+/// A partition in a request.
+struct PartitionTarget {
+    partition: TopicPartition,
+    leader_epoch: Option<i32>,
+    question: OffsetTarget,
+}
 
 #[derive(Debug)]
 struct QueriedPartition {
@@ -126,12 +131,12 @@ impl OffsetQuery {
         &mut self,
         isolation_level: IsolationLevel,
         request_timeout: Duration,
-
         client: &mut ClientCore,
         now: Instant,
     ) -> Instant {
         let mut check_again_at = Instant::FAR_FUTURE;
         let mut by_leader: BTreeMap<NodeId, Vec<PartitionTarget>> = BTreeMap::new();
+
         for (partition, queried) in
             self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
         {
@@ -139,6 +144,7 @@ impl OffsetQuery {
                 check_again_at = check_again_at.min(queried.retry.next_at);
                 continue;
             }
+
             let cluster = client.metadata.cluster();
             let Some(leader) = cluster.leader(&partition.topic, partition.partition) else {
                 if client.metadata.version() > 0 {
@@ -146,42 +152,40 @@ impl OffsetQuery {
                     self.last_error = Some(target.missing_in(cluster).into());
                 }
                 if let Some(cause) = client.metadata.missing_leader_cause(partition) {
-                    let streak = &mut queried.retry.streak;
-                    client.warnings().note_failure(
-                        streak,
-                        Activity::LookUpOffset,
-                        partition,
-                        cause,
-                        now,
-                    );
+                    queried.note_failure(partition, cause, client, now);
                 }
                 client.metadata.add_topic(&partition.topic, now);
                 queried.retry.back_off(client.backoff(), now);
                 check_again_at = check_again_at.min(queried.retry.next_at);
                 continue;
             };
+
             let known = cluster.partition(&partition.topic, partition.partition);
             let leader_epoch = known.and_then(|known| known.leader_epoch);
-            by_leader.entry(leader.id).or_default().push((
-                partition.clone(),
+            let target = PartitionTarget {
+                partition: partition.clone(),
                 leader_epoch,
-                queried.question,
-            ));
+                question: queried.question,
+            };
+            by_leader.entry(leader.id).or_default().push(target);
         }
+
         for (node, partitions) in by_leader {
             if !client.network.ready(node, now) {
                 check_again_at = check_again_at.min(client.network.poll_delay(node, now));
                 continue;
             }
+
             let request = request_for(&partitions, isolation_level, request_timeout);
             // The broker has too many requests in flight. This runs again after the next response.
             let Ok(token) = client.send(node, request, now) else { continue };
-            for (partition, leader_epoch, _) in partitions {
+            for PartitionTarget { partition, leader_epoch, .. } in partitions {
                 if let Some(queried) = self.partitions.get_mut(&partition) {
                     queried.asked = Some(QueryInFlight { token, node, leader_epoch });
                 }
             }
         }
+
         check_again_at
     }
 
@@ -190,27 +194,24 @@ impl OffsetQuery {
     pub(super) fn handle_completion(
         &mut self,
         completion: &Completion,
-
         client: &mut ClientCore,
         now: Instant,
     ) -> Vec<QueriedOffset> {
         let is_asked = |queried: &QueriedPartition| {
             queried.asked.is_some_and(|asked| asked.token == completion.token)
         };
-        let Some(question) = self
-            .partitions
-            .values()
-            .find(|queried| is_asked(queried))
-            .map(|queried| queried.question)
-        else {
+        let Some(first) = self.partitions.values().find(|queried| is_asked(queried)) else {
             return Vec::new();
         };
-        let responses = decode(question, completion, client, now);
+
+        let responses = decode(first.question, completion, client, now);
+
         if let Err(failure) = &responses
             && is_retriable_failure(failure)
         {
             client.metadata.request_update(RefreshReason::Requested);
         }
+
         let mut ended = Vec::new();
         let mut refused = Vec::new();
         for (partition, queried) in self.partitions.iter_mut() {
@@ -219,30 +220,18 @@ impl OffsetQuery {
             };
             let id = queried.id;
             let with = |outcome| QueriedOffset { partition: partition.clone(), id, outcome };
+
             let error = match responses.as_ref().map(|responses| responses.get(partition).copied())
             {
-                Ok(Some((ErrorCode::NONE, response))) => {
-                    let response = FoundOffset { leader_epoch: asked.leader_epoch, ..response };
+                Ok(Some(Ok(found))) => {
+                    let response = FoundOffset { leader_epoch: asked.leader_epoch, ..found };
                     ended.push(with(QueryOutcome::Ended(Ok(response))));
                     continue;
                 }
-                Ok(Some((code, _))) => {
-                    if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-                        refused
-                            .push(with(QueryOutcome::Refused(errors::not_authorized(partition))));
-                    } else if code.is_unknown() {
-                        // As in Java, an unexpected exception in the broker is retried (behaviour
-                        // consumer_91).
-                        tracing::info!(%partition, %code, "the lookup of an offset failed and will be retried");
-                    } else if !code.is_retriable() {
-                        refused.push(with(QueryOutcome::Refused(Error::from_code(code))));
-                    } else if code.is_invalid_metadata() {
-                        client.metadata.request_update(RefreshReason::Stale(code));
-                        if let (ErrorCode::NOT_LEADER_OR_FOLLOWER, Some(node)) =
-                            (code, completion.node)
-                        {
-                            client.network.note_wrong_broker(node.id, now);
-                        }
+                Ok(Some(Err(code))) => {
+                    if let Some(error) = handle_error_code(partition, code, completion, client, now)
+                    {
+                        refused.push(with(QueryOutcome::Refused(error)));
                     }
                     Error::from_code(code)
                 }
@@ -256,16 +245,12 @@ impl OffsetQuery {
                     continue;
                 }
             };
+
             self.last_error = Some(error.to_string().into());
-            client.warnings().note_failure(
-                &mut queried.retry.streak,
-                Activity::LookUpOffset,
-                partition,
-                error,
-                now,
-            );
+            queried.note_failure(partition, error, client, now);
             queried.retry.back_off(client.backoff(), now);
         }
+
         for queried in &ended {
             self.partitions.remove(&queried.partition);
         }
@@ -287,7 +272,7 @@ impl OffsetQuery {
                 .cluster()
                 .leader(topic, partition.partition)
                 .map(|leader| leader.id);
-            queried.asked = queried.asked.filter(|asked| Some(asked.node) == leader);
+            queried.asked.take_if(|asked| Some(asked.node) != leader);
             queried.retry.next_at = Instant::ORIGIN;
         }
     }
@@ -311,6 +296,7 @@ impl OffsetQuery {
             .or_else(|| self.last_error.clone())
             .or_else(wait_reason);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
+
         let mut target =
             first.map_or_else(String::new, |partition| Target::leader_of(partition).to_string());
         target.extend(
@@ -323,9 +309,54 @@ impl OffsetQuery {
         if self.partitions.len() > NAMED_MAX {
             target += &format!(" and {} more", self.partitions.len() - NAMED_MAX);
         }
+
         let cause = cause.unwrap_or_else(|| "no broker has answered".into());
         RequestFailure::DeadlinePassed { target: target.into(), waited, cause }
     }
+}
+
+impl QueriedPartition {
+    fn note_failure(
+        &mut self,
+        partition: &TopicPartition,
+        cause: impl Display,
+        client: &mut ClientCore,
+        now: Instant,
+    ) {
+        let streak = &mut self.retry.streak;
+        client.warnings().note_failure(streak, Activity::LookUpOffset, partition, cause, now);
+    }
+}
+
+/// Reacts to the error code of a partition. Returns an error if the application must learn of it.
+fn handle_error_code(
+    partition: &TopicPartition,
+    code: ErrorCode,
+    completion: &Completion,
+    client: &mut ClientCore,
+    now: Instant,
+) -> Option<Error> {
+    if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
+        return Some(errors::not_authorized(partition));
+    }
+    if code.is_unknown() {
+        // As in Java, an unexpected exception in the broker is retried (behaviour consumer_91).
+        tracing::info!(%partition, %code, "the lookup of an offset failed and will be retried");
+        return None;
+    }
+    if !code.is_retriable() {
+        return Some(Error::from_code(code));
+    }
+
+    if code.is_invalid_metadata() {
+        client.metadata.request_update(RefreshReason::Stale(code));
+        if code == ErrorCode::NOT_LEADER_OR_FOLLOWER
+            && let Some(node) = completion.node
+        {
+            client.network.note_wrong_broker(node.id, now);
+        }
+    }
+    None
 }
 
 /// Whether a retry may help after this error.
@@ -341,7 +372,7 @@ fn request_for(
 ) -> ClientRequest {
     let mut times = Vec::new();
     let mut epochs = Vec::new();
-    for (at, current_epoch, question) in partitions {
+    for PartitionTarget { partition: at, leader_epoch: current_epoch, question } in partitions {
         match *question {
             OffsetTarget::Timestamp(timestamp) => times.push((at, *current_epoch, timestamp)),
             OffsetTarget::EndOfEpoch(leader_epoch) => {
@@ -354,6 +385,7 @@ fn request_for(
             }
         }
     }
+
     let request = if epochs.is_empty() {
         let is_read_committed = isolation_level == IsolationLevel::ReadCommitted;
         ClientRequest::new(list_offsets_request(times.into_iter(), is_read_committed, 0), timeout)
@@ -366,7 +398,7 @@ fn request_for(
     ClientRequest { may_repeat: true, ..request }
 }
 
-type FoundOffsets = BTreeMap<TopicPartition, (ErrorCode, FoundOffset)>;
+type FoundOffsets = BTreeMap<TopicPartition, Result<FoundOffset, ErrorCode>>;
 
 fn decode(
     question: OffsetTarget,
@@ -377,32 +409,33 @@ fn decode(
     let mut responses = FoundOffsets::new();
     match question {
         OffsetTarget::Timestamp(_) => {
-            for (partition, found) in
-                listed_offsets(client.decode::<ListOffsetsRequest>(completion, now)?)
-            {
-                let offset = found.unwrap_or_default().map(|found| FoundOffset {
-                    offset: Some(found.offset),
-                    timestamp: Some(found.timestamp),
-                    offset_epoch: found.leader_epoch,
-                    leader_epoch: None,
-                });
-                responses.insert(
-                    partition,
-                    (found.err().unwrap_or(ErrorCode::NONE), offset.unwrap_or_default()),
-                );
+            let response = client.decode::<ListOffsetsRequest>(completion, now)?;
+            for (partition, listed) in listed_offsets(response) {
+                let found = match listed {
+                    Ok(Some(found)) => Ok(FoundOffset {
+                        offset: Some(found.offset),
+                        timestamp: Some(found.timestamp),
+                        offset_epoch: found.leader_epoch,
+                        leader_epoch: None,
+                    }),
+                    Ok(None) => Ok(FoundOffset::default()),
+                    Err(code) => Err(code),
+                };
+                responses.insert(partition, found);
             }
         }
         OffsetTarget::EndOfEpoch(_) => {
             for topic in client.decode::<OffsetForLeaderEpochRequest>(completion, now)?.topics {
                 responses.extend(of_topic(topic.topic, topic.partitions, |found| {
+                    if !found.error_code.is_ok() {
+                        return (found.partition, Err(found.error_code));
+                    }
+
                     let offset = (found.end_offset >= 0).then_some(found.end_offset);
                     let offset_epoch = (found.leader_epoch >= 0).then_some(found.leader_epoch);
                     (
                         found.partition,
-                        (
-                            found.error_code,
-                            FoundOffset { offset, offset_epoch, ..Default::default() },
-                        ),
+                        Ok(FoundOffset { offset, offset_epoch, ..Default::default() }),
                     )
                 }));
             }

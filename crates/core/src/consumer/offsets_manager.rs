@@ -80,19 +80,17 @@ impl OffsetsManager {
 
     fn take_calls(&mut self, turn: &mut Turn<'_, ConsumerState>) {
         for OffsetsCall { starts, falls_back_to_end, deadline, slot } in self.new_calls.drain() {
-            let wall_millis = self.clock.millis_at(turn.now);
-            let lookups = BTreeMap::new();
-            let found = Offsets::new();
             let mut call = WaitingCall {
                 slot,
-                lookups,
+                lookups: BTreeMap::new(),
                 falls_back_to_end,
-                found,
-                wall_millis,
+                found: Offsets::new(),
+                wall_millis: self.clock.millis_at(turn.now),
                 called_at: turn.now,
                 metadata_version: turn.client.metadata.version(),
                 deadline,
             };
+
             let mut asked = OffsetQuery::default();
             for (partition, start) in starts {
                 call.take_step(partition, start.first_step(), FoundOffset::default(), &mut asked);
@@ -110,39 +108,34 @@ impl OffsetsManager {
         if unpositioned.is_empty() {
             return;
         }
+
         // The response to an earlier question must not count for the new one.
         for query in &mut self.queries {
             if matches!(query.purpose, Purpose::Position | Purpose::Validation) {
                 query.asked.retain(|partition, _| !unpositioned.contains(partition));
             }
         }
+
         let state = &mut *turn.state;
         let mut lookups = OffsetQuery::default();
         let mut validations = OffsetQuery::default();
         for partition in unpositioned {
             let Some(known) = state.subscription.get(partition) else { continue };
-            match (known.state, lookup_of(known.state, &self.config), known.position.offset_epoch) {
-                (_, Some(lookup), _) => {
-                    lookups.insert(
-                        partition.clone(),
-                        known.id,
-                        OffsetTarget::Timestamp(lookup.timestamp(self.clock.millis_at(turn.now))),
-                    );
-                }
-                (FetchState::AwaitReset, None, _) => {
-                    state.subscription.set_state(partition, FetchState::AwaitRange { start: None });
-                    turn.poll_again = true;
-                }
-                (FetchState::AwaitValidation, _, Some(epoch)) => {
-                    validations.insert(
-                        partition.clone(),
-                        known.id,
-                        OffsetTarget::EndOfEpoch(epoch),
-                    );
-                }
-                _ => {}
+            if let Some(lookup) = lookup_of(known.state, &self.config) {
+                let timestamp = lookup.timestamp(self.clock.millis_at(turn.now));
+                lookups.insert(partition.clone(), known.id, OffsetTarget::Timestamp(timestamp));
+            } else if known.state == FetchState::AwaitReset {
+                // auto.offset.reset is `none`. The error names the range of the log, so look that
+                // up.
+                state.subscription.set_state(partition, FetchState::AwaitRange { start: None });
+                turn.poll_again = true;
+            } else if known.state == FetchState::AwaitValidation
+                && let Some(epoch) = known.position.offset_epoch
+            {
+                validations.insert(partition.clone(), known.id, OffsetTarget::EndOfEpoch(epoch));
             }
         }
+
         for (purpose, asked) in [(Purpose::Position, lookups), (Purpose::Validation, validations)] {
             if !asked.is_done() {
                 self.queries.push(Query { purpose, asked });
@@ -176,6 +169,7 @@ impl RequestManager<ConsumerState> for OffsetsManager {
         self.take_calls(turn);
         let unpositioned = turn.state.subscription.take_unpositioned();
         self.query_positions(&unpositioned, turn);
+
         let Self { config, queries, .. } = self;
         let timeout = config.client.request_timeout;
         let mut poll_at = Instant::FAR_FUTURE;
@@ -183,6 +177,7 @@ impl RequestManager<ConsumerState> for OffsetsManager {
             if !query.is_wanted(turn) {
                 return false;
             }
+
             let check_again_at =
                 query.asked.poll(config.isolation_level, timeout, turn.client, turn.now);
             poll_at = poll_at.min(check_again_at);
@@ -201,6 +196,8 @@ impl RequestManager<ConsumerState> for OffsetsManager {
         for query in queries {
             let ended = query.asked.handle_completion(&completion, turn.client, turn.now);
             for QueriedOffset { partition, id, outcome } in ended {
+                let is_current =
+                    turn.state.subscription.get(&partition).is_some_and(|known| known.id == id);
                 match (&mut query.purpose, outcome) {
                     (Purpose::Call(call), QueryOutcome::Ended(Ok(response))) => {
                         call.take_response(partition, response, &mut query.asked);
@@ -209,13 +206,10 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                         call.fail(failure.into(), &mut query.asked);
                     }
                     (Purpose::Call(call), QueryOutcome::Refused(error)) => {
-                        call.fail(error, &mut query.asked)
+                        call.fail(error, &mut query.asked);
                     }
-                    _ if turn
-                        .state
-                        .subscription
-                        .get(&partition)
-                        .is_none_or(|known| known.id != id) => {}
+                    // The partition was removed, or has had a seek since the request.
+                    _ if !is_current => {}
                     (Purpose::SkippedRecords(starts), QueryOutcome::Ended(Ok(response))) => {
                         starts.note_log_start(partition, response.offset);
                     }
@@ -290,17 +284,16 @@ impl Query {
             Purpose::Call(call) => {
                 // A response from before the call may be outdated.
                 let metadata = &turn.client.metadata;
-                let mut denied = metadata
-                    .cluster()
-                    .unauthorized_topics()
-                    .filter(|_| metadata.version() > call.metadata_version);
-                let denied = denied.find_map(|topic| {
+                if metadata.version() <= call.metadata_version {
+                    return true;
+                }
+
+                let denied = metadata.cluster().unauthorized_topics().find_map(|topic| {
                     call.lookups.keys().find(|partition| partition.topic == *topic)
                 });
-                if let Some(partition) = denied {
-                    call.slot.complete(Err(errors::not_authorized(partition)));
-                }
-                return denied.is_none();
+                let Some(partition) = denied else { return true };
+                call.slot.complete(Err(errors::not_authorized(partition)));
+                return false;
             }
             Purpose::SkippedRecords(_) => {
                 // After a seek, the application has chosen the position itself.
@@ -313,15 +306,17 @@ impl Query {
             Purpose::Position => true,
             Purpose::Validation => false,
         };
+
         let is_wanted = |partition: &TopicPartition, id| {
-            let known = turn.state.subscription.get(partition).filter(|known| known.id == id);
-            known.is_some_and(|known| match known.state {
+            let Some(known) = turn.state.subscription.get(partition) else { return false };
+            let awaits_this_query = match known.state {
                 FetchState::AwaitOffset(_)
                 | FetchState::AwaitReset
                 | FetchState::AwaitRange { .. } => is_position,
                 FetchState::AwaitValidation => !is_position,
                 FetchState::Fetching | FetchState::AwaitCommitted => false,
-            })
+            };
+            known.id == id && awaits_this_query
         };
         self.asked.retain(is_wanted);
         !self.asked.is_done()
@@ -396,6 +391,7 @@ fn take_position(
     let Some(known) = state.subscription.get(partition) else {
         return bug!("{partition} gets a position, but is not assigned");
     };
+
     if let FetchState::AwaitRange { start } = known.state {
         let offset = known.position.offset;
         let found = result.ok().and_then(|response| response.offset);
@@ -406,6 +402,7 @@ fn take_position(
             _ => state.fail(partition, errors::out_of_range(partition, offset, start.zip(found))),
         };
     }
+
     let Some(lookup) = lookup_of(known.state, config) else { return };
     let response = match result {
         Ok(response) => response,
@@ -413,12 +410,14 @@ fn take_position(
             return state.fail(partition, errors::fetch_failed(partition, failure.into()));
         }
     };
+
     let offset = match lookup.next_step(response.offset) {
         LookupStep::Found(offset) => offset,
         LookupStep::Ask(lookup) => {
             return state.subscription.set_state(partition, FetchState::AwaitOffset(lookup));
         }
     };
+
     if let Some((reason, old_offset)) = state.subscription.reset_of(partition) {
         match reason.explain(old_offset, offset) {
             Some(reason) => warnings.note_reset(partition, old_offset, offset, reason),
@@ -428,11 +427,9 @@ fn take_position(
             default_starts.add(partition, offset);
         }
     }
-    state.move_to(
-        partition,
-        FetchPosition { offset, offset_epoch: response.epoch_of(offset) },
-        response.leader_epoch,
-    );
+
+    let position = FetchPosition { offset, offset_epoch: response.epoch_of(offset) };
+    state.move_to(partition, position, response.leader_epoch);
 }
 
 /// Continues at the position if the new leader has it. Otherwise continues where the new leader's
@@ -448,22 +445,22 @@ fn validate(
         return bug!("{partition} is validated, but is not assigned");
     };
     let position = known.position;
+
     let response = match result {
         Ok(response) => response,
         // The broker is too old for this request. The next fetch shows whether the position is
         // valid.
         Err(RequestFailure::UnsupportedVersion { .. }) => {
-            return state.subscription.complete(
-                partition,
-                FetchPosition::new(position.offset),
-                None,
-            );
+            let position = FetchPosition::new(position.offset);
+            return state.subscription.complete(partition, position, None);
         }
         Err(failure) => {
             return state.fail(partition, errors::fetch_failed(partition, failure.into()));
         }
     };
-    let end = response.offset.filter(|_| response.offset_epoch.is_some());
+
+    // A response without an epoch means that the leader does not know the position's epoch.
+    let end = if response.offset_epoch.is_some() { response.offset } else { None };
     match end {
         Some(end) if end >= position.offset => {
             state.subscription.complete(partition, position, response.leader_epoch);
@@ -476,10 +473,8 @@ fn validate(
             state.move_to(partition, position, response.leader_epoch);
         }
         Some(diverging_offset) => {
-            state.fail(
-                partition,
-                errors::log_truncated(partition, position.offset, diverging_offset),
-            );
+            let error = errors::log_truncated(partition, position.offset, diverging_offset);
+            state.fail(partition, error);
         }
         None => state.subscription.await_reset(partition, ResetReason::UnknownEpoch),
     }

@@ -135,6 +135,13 @@ struct ReadReplica {
     valid_until: Instant,
 }
 
+/// The position that a partition had before it was revoked, or before a seek.
+#[derive(Clone, Copy, Debug)]
+struct FormerPosition {
+    topic_id: Uuid,
+    offset: i64,
+}
+
 /// A partition that the consumer reads. Kafka: `TopicPartitionState`.
 #[derive(Debug)]
 pub(super) struct AssignedPartition {
@@ -196,9 +203,8 @@ impl AssignedPartition {
 #[derive(Debug)]
 pub(super) struct SubscriptionState {
     partitions: BTreeMap<TopicPartition, AssignedPartition>,
-    /// The topic id and the last offset of partitions that have lost their position, until they
-    /// have a new one.
-    former_positions: BTreeMap<TopicPartition, (Uuid, i64)>,
+    /// The partitions that have lost their position, until they have a new one.
+    former_positions: BTreeMap<TopicPartition, FormerPosition>,
     /// Changed partitions that the `Fetcher` must process.
     changed: BTreeSet<TopicPartition>,
     /// Partitions that wait for an offset from their leader, for the `OffsetsManager`.
@@ -230,6 +236,7 @@ impl SubscriptionState {
             self.note_change(partition);
             return false;
         }
+
         self.remember_position(partition);
         let before = self.partitions.get(partition);
         let mut assigned = AssignedPartition {
@@ -247,6 +254,7 @@ impl SubscriptionState {
             is_paused,
             is_reported: false,
         };
+
         match start {
             FetchStart::At(StartAt::Committed) => {
                 assigned.state = FetchState::AwaitCommitted;
@@ -262,6 +270,7 @@ impl SubscriptionState {
                 assigned.leader_epoch = position.offset_epoch;
             }
         }
+
         let state = assigned.state;
         self.partitions.insert(partition.clone(), assigned);
         self.set_state(partition, state);
@@ -283,15 +292,17 @@ impl SubscriptionState {
 
     fn remember_position(&mut self, partition: &TopicPartition) {
         let Some(known) = self.partitions.get(partition) else { return };
-        if matches!(known.state, FetchState::Fetching | FetchState::AwaitValidation)
-            && !known.topic_id.is_zero()
-        {
-            if self.former_positions.len() >= FORMER_POSITIONS_MAX {
-                self.former_positions.pop_last();
-            }
-            self.former_positions
-                .insert(partition.clone(), (known.topic_id, known.position.offset));
+        let has_position =
+            matches!(known.state, FetchState::Fetching | FetchState::AwaitValidation);
+        if !has_position || known.topic_id.is_zero() {
+            return;
         }
+
+        if self.former_positions.len() >= FORMER_POSITIONS_MAX {
+            self.former_positions.pop_last();
+        }
+        let former = FormerPosition { topic_id: known.topic_id, offset: known.position.offset };
+        self.former_positions.insert(partition.clone(), former);
     }
 
     /// Returns why a partition is being reset, and the offset that it had.
@@ -303,7 +314,7 @@ impl SubscriptionState {
     pub(super) fn reset_of(&self, partition: &TopicPartition) -> Option<(ResetReason, i64)> {
         let known = self.partitions.get(partition)?;
         match (known.reset_reason?, self.former_positions.get(partition)) {
-            (ResetReason::NothingCommitted, Some(&(topic_id, offset)))
+            (ResetReason::NothingCommitted, Some(&FormerPosition { topic_id, offset }))
                 if !known.topic_id.is_zero() && known.topic_id != topic_id =>
             {
                 Some((ResetReason::TopicRecreated, offset))
@@ -353,6 +364,7 @@ impl SubscriptionState {
         if now > known.retry.next_at + self.backoff_max {
             known.retry.failures = 0;
         }
+
         known.retry.back_off(backoff, now);
         self.retries.insert((known.retry.next_at, partition.clone()));
         self.changed.insert(partition.clone());
@@ -419,16 +431,20 @@ impl SubscriptionState {
     /// Updates the topic id from the metadata. Returns true if it has changed: the topic was
     /// deleted and recreated, so the position and the leader epochs are not valid for the new log.
     pub(super) fn update_topic_id(&mut self, partition: &TopicPartition, topic_id: Uuid) -> bool {
-        let known = self.partitions.get_mut(partition).filter(|known| known.topic_id != topic_id);
-        let Some(known) = known.filter(|_| !topic_id.is_zero()) else { return false };
-        let before = std::mem::replace(&mut known.topic_id, topic_id);
-        if before.is_zero() {
-            known.leader_epoch = known
-                .leader_epoch
-                .filter(|_| known.assigned_topic_id == topic_id)
-                .or(known.position.offset_epoch);
+        let Some(known) = self.partitions.get_mut(partition) else { return false };
+        if topic_id.is_zero() || known.topic_id == topic_id {
             return false;
         }
+
+        let before = std::mem::replace(&mut known.topic_id, topic_id);
+        if before.is_zero() {
+            // A leader epoch from an earlier assignment counts only if it is of the same topic.
+            if known.assigned_topic_id != topic_id || known.leader_epoch.is_none() {
+                known.leader_epoch = known.position.offset_epoch;
+            }
+            return false;
+        }
+
         known.leader_epoch = None;
         known.position.offset_epoch = None;
         match known.state {
@@ -474,11 +490,14 @@ impl SubscriptionState {
             known.accept_older_epoch_at = Some(now);
             return false;
         }
+
         if leader_epoch.is_none() || leader_epoch >= known.leader_epoch {
             known.accept_older_epoch_at = None;
             return false;
         }
-        if now >= *known.accept_older_epoch_at.get_or_insert(now + OLDER_EPOCH_TIMEOUT) {
+
+        let accept_at = *known.accept_older_epoch_at.get_or_insert(now + OLDER_EPOCH_TIMEOUT);
+        if now >= accept_at {
             known.leader_epoch = leader_epoch;
             known.accept_older_epoch_at = None;
             return false;
@@ -497,10 +516,12 @@ impl SubscriptionState {
         if leader_epoch <= known.leader_epoch {
             return false;
         }
+
         if known.leader_epoch.is_none() || known.position.offset_epoch.is_none() {
             known.leader_epoch = leader_epoch;
             return false;
         }
+
         self.set_state(partition, FetchState::AwaitValidation);
         true
     }
