@@ -366,3 +366,84 @@ fn consumer_74_denied_metadata_is_one_error_and_recovers() {
     consumer.run(secs(3));
     assert_eq!((&consumer.read[&0], consumer.errors.len()), (&all(0..5), 1));
 }
+
+#[test]
+fn partition_that_comes_twice_in_an_answer_is_read_once() {
+    let mut consumer = Consumer::new(&[1], &[]);
+    consumer.logs().repeats_partitions = true;
+    consumer.append(0, 25);
+    consumer.assign(&[(0, 0)]);
+    consumer.run(secs(1));
+    assert_eq!(consumer.read, BTreeMap::from([(0, all(0..25))]));
+}
+
+/// One partition is busy, the other idle. The client prefetches a quarter of fetch.max.bytes.
+#[test]
+fn consumer_21_slow_application_stops_the_fetching() {
+    let fetch =
+        10 * (batch(0, 0).len() + size_of::<AnyRecordBatch>()) + size_of::<FetchedBatches>();
+    let limit = (4 * 8 * fetch).to_string();
+    let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", &limit)]);
+    consumer.append(0, 1_000);
+    consumer.assign(&[(0, 0), (1, 0)]);
+    consumer.harness.advance(secs(5));
+    assert_eq!(consumer.logs().named.len(), 8, "each brings 10 records");
+    let begun = consumer.harness.now;
+    while consumer.read.get(&0).is_none_or(|read| read.len() < 1_000) {
+        consumer.run(ms(1));
+    }
+    assert!(consumer.harness.now - begun < ms(400), "no fetch waits for the idle partition");
+    assert_eq!(consumer.read, BTreeMap::from([(0, all(0..1_000))]));
+}
+
+/// Each of these would fail again in the same way, however often it is sent.
+#[test]
+fn permanent_failure_of_a_fetch_reaches_its_partitions() {
+    let refuse = |request: &PeerRequest, _: &mut FakeCluster| {
+        request.respond(&FetchResponse {
+            error_code: ErrorCode::INVALID_REQUEST,
+            ..Default::default()
+        })
+    };
+    let mut refused = Consumer::new(&[1, 2], &[]);
+    refused.harness.peer.script(ApiKey::Fetch, refuse);
+    let mut unsupported = Consumer::new(&[1, 2], &[]);
+    for id in 1..=2 {
+        unsupported.harness.peer.broker(id).max_versions.insert(ApiKey::Fetch as i16, 3);
+    }
+    for (mut consumer, reason, ends) in
+        [(refused, "INVALID_REQUEST", false), (unsupported, "does not support", true)]
+    {
+        consumer.assign(&[(0, 0), (1, 0)]);
+        consumer.run(secs(1));
+        assert_eq!(consumer.errors.len(), 2);
+        assert!(
+            consumer.errors.iter().all(|error| error.to_string().contains(reason)),
+            "{:?}",
+            consumer.errors
+        );
+        assert_eq!(
+            matches!(consumer.poll(), Poll::Ready(None)),
+            ends,
+            "a refusal is retried (consumer_91)"
+        );
+    }
+}
+
+#[test]
+fn retriable_fetch_failure_is_retried_with_backoff() {
+    let mut consumer = Consumer::new(&[1], &[]);
+    consumer.harness.peer.script(ApiKey::Fetch, |request, _| {
+        request.respond(&FetchResponse {
+            error_code: ErrorCode::REQUEST_TIMED_OUT,
+            ..Default::default()
+        })
+    });
+    consumer.assign(&[(0, 0)]);
+    consumer.run(secs(10));
+    crate::support::assert_gaps(
+        &consumer.harness.peer.gaps(ApiKey::Fetch),
+        &[100, 200, 400, 800, 1000, 1000],
+    );
+    assert!(consumer.errors.is_empty());
+}

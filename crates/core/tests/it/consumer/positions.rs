@@ -168,3 +168,137 @@ fn denial_from_before_a_look_up_does_not_fail_it() {
         assert_eq!(consumer.offsets(pending).is_ok(), error.is_ok());
     }
 }
+
+#[test]
+fn consumer_13_position_out_of_range_is_an_error() {
+    let mut consumer = Consumer::new(&[1, 1], &[]);
+    consumer.append(1, 3);
+    consumer.assign(&[(0, 7), (1, 0)]);
+    consumer.run(secs(1));
+    assert_eq!(
+        consumer.only_error().to_string(),
+        "offset 7 of t-0 is not in the log; the log starts at 0 and ends at 0"
+    );
+    assert_eq!(consumer.read, BTreeMap::from([(1, all(0..3))]), "others are read");
+    assert_eq!(consumer.handle.position(&partition(0)), Some(7));
+}
+
+#[test]
+fn consumer_12_position_out_of_range_is_reset_by_the_policy() {
+    for (policy, expected) in [("earliest", all(2..9)), ("latest", all(6..9))] {
+        let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", policy)]);
+        consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 2, epochs: vec![0; 4] });
+        consumer.assign(&[(0, 77)]);
+        consumer.run(secs(1));
+        consumer.append(0, 3);
+        consumer.run(secs(1));
+        assert_eq!(consumer.read, BTreeMap::from([(0, expected)]), "{policy}");
+        assert_eq!(consumer.harness.peer.count(ApiKey::ListOffsets), 1, "once");
+    }
+}
+
+#[test]
+fn consumer_14_offsets_are_asked_of_each_leader_once() {
+    let mut consumer = Consumer::new(&[1, 2, 1, 2, 1], &[]);
+    (0..5).for_each(|id| consumer.append(id, usize::try_from(id).expect("positive")));
+    let deadline = consumer.harness.now + secs(30);
+    let pending = consumer.find(StartAt::End, 5, deadline);
+    let found = consumer.offsets(pending).expect("offsets");
+    assert_eq!(
+        found.into_values().map(|found| found.offset).collect::<Vec<_>>(),
+        (0..5).collect::<Vec<_>>()
+    );
+    assert_eq!(consumer.harness.peer.count(ApiKey::ListOffsets), 2);
+    // One of a broker's three partitions has a new leader. Only its offset is requested again.
+    consumer.cluster().move_leader("t", 4, 3);
+    let pending = consumer.find(StartAt::Beginning, 5, deadline);
+    assert_eq!(consumer.offsets(pending).expect("offsets").len(), 5);
+    let asked = consumer.harness.peer.asked(ApiKey::ListOffsets);
+    assert_eq!(asked.iter().map(|asked| asked.broker).collect::<Vec<_>>(), [1, 2, 1, 2, 3]);
+    let last: ListOffsetsRequest = asked[4].decode();
+    assert_eq!(last.topics[0].partitions.len(), 1);
+}
+
+#[test]
+fn partitions_are_read_from_their_starts() {
+    let mut consumer = Consumer::new(&[1, 1, 2, 2], &[]);
+    (0..4).for_each(|id| consumer.append(id, 10));
+    let starts = [StartAt::Beginning, StartAt::End, StartAt::Tail(3), StartAt::Tail(99)];
+    consumer.handle.assign((0..).map(partition).zip(starts).collect());
+    assert_eq!(consumer.handle.position(&partition(0)), None, "its leader was not asked yet");
+    consumer.run(secs(1));
+    consumer.append(1, 2);
+    consumer.run(secs(1));
+    let read: Vec<_> = consumer.read.values().cloned().collect();
+    assert_eq!(read, [all(0..10), all(10..12), all(7..10), all(0..10)]);
+    assert_eq!([0, 1].map(|id| consumer.handle.position(&partition(id))), [Some(10), Some(12)]);
+    assert_eq!(consumer.handle.lag(&partition(1)), Some(0));
+}
+
+#[test]
+fn consumer_06_seek_and_pause_concern_one_partition() {
+    let mut consumer = Consumer::new(&[1, 1], &[]);
+    consumer.assign(&[(0, 0), (1, 0)]);
+    consumer.append(0, 5);
+    consumer.run(secs(1));
+    assert!(consumer.handle.seek(&partition(0), StartAt::Offset(3)));
+    assert!(consumer.handle.pause(&partition(1)));
+    (0..2).for_each(|id| consumer.append(id, 2));
+    consumer.run(secs(1));
+    assert_eq!(consumer.read[&0], [all(0..5), all(3..7)].concat());
+    assert_eq!(consumer.read.get(&1), None, "paused");
+    assert!(consumer.handle.resume(&partition(1)));
+    consumer.run(secs(1));
+    assert_eq!(consumer.read[&1], all(0..2));
+    assert!(!consumer.handle.seek(&partition(7), StartAt::End), "not assigned");
+}
+
+#[test]
+fn consumer_13_seek_after_an_error_continues_the_partition() {
+    let mut consumer = Consumer::new(&[1, 1], &[]);
+    consumer.append(0, 5);
+    consumer.assign(&[(0, 77), (1, 0)]);
+    consumer.run(secs(1));
+    assert_eq!(
+        consumer.only_error().to_string(),
+        "offset 77 of t-0 is not in the log; the log starts at 0 and ends at 5"
+    );
+    assert!(consumer.handle.seek(&partition(0), StartAt::Beginning));
+    consumer.run(secs(1));
+    assert_eq!(consumer.read[&0], all(0..5));
+}
+
+#[test]
+fn consumer_18_offset_timeout_names_the_partition_and_cause() {
+    let mut consumer = Consumer::new(&[1, 2], &[]);
+    consumer.cluster().partition("t", 1).leader = -1;
+    let deadline = consumer.harness.now + secs(5);
+    let pending = consumer.find(StartAt::End, 2, deadline);
+    let error = consumer.offsets(pending).expect_err("one has no leader");
+    assert_eq!(error.kind(), ErrorKind::Timeout);
+    assert_eq!(
+        error.to_string(),
+        "no answer from the leader of t-1 within 5000 ms: t-1 has no leader"
+    );
+    assert_eq!(consumer.harness.now, deadline);
+}
+
+#[test]
+fn consumer_that_is_dropped_leaves_no_call_waiting() {
+    let mut consumer = Consumer::new(&[1], &[]);
+    consumer.assign(&[(0, 0)]);
+    let deadline = consumer.harness.now + secs(30);
+    let mut pending = consumer.find(StartAt::End, 1, deadline);
+    assert!(consumer.poll().is_pending());
+    let Consumer { harness, handle, .. } = consumer;
+    drop(harness);
+    let mut late = handle.find_offsets(BTreeMap::from([(partition(0), StartAt::End)]), deadline);
+    for pending in [&mut pending, &mut late] {
+        assert!(
+            matches!(pending.try_take(), Some(Err(error)) if error.kind() == ErrorKind::Bug),
+            "the caller closed nothing"
+        );
+    }
+    assert!(matches!(handle.poll_next(&mut Context::from_waker(Waker::noop())), Poll::Ready(None)));
+    assert!(handle.metadata().view().fatal.is_some());
+}

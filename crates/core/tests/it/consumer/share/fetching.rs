@@ -32,7 +32,7 @@ fn most_fetches_ahead(mode: &str, time_per_poll: Duration) -> usize {
     let mut worker =
         Worker::new(&[1, 2, 3], &[("max.poll.records", "2"), ("share.acquire.mode", mode)]);
     (0..60).for_each(|n| {
-        worker.offer(n % 3 + 1, locked(n % 3, i64::from(n) * 2..i64::from(n) * 2 + 2))
+        worker.offer(n % 3 + 1, locked(n % 3, i64::from(n) * 2..i64::from(n) * 2 + 2));
     });
     let mut read = [0; 3];
     let ahead = (1..=9).map(|polls| {
