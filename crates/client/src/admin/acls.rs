@@ -42,14 +42,14 @@ impl Admin {
             permission_type: acl.permission.code(),
         });
         let request = Versioned::new(CreateAclsRequest { creations: creations.collect() });
+
         AdminRequest::new(self, async move |call| {
-            let results =
-                call.send(Target::Any, request, RetryPolicy::lost()).await?.results.into_iter();
-            PerItem::by_position(
-                acls,
-                results
-                    .map(|result| Error::check_response(result.error_code, result.error_message)),
-            )
+            let response = call.send(Target::Any, request, RetryPolicy::lost()).await?;
+            let results = response
+                .results
+                .into_iter()
+                .map(|result| Error::check_response(result.error_code, result.error_message));
+            PerItem::by_position(acls, results)
         })
     }
 
@@ -61,12 +61,14 @@ impl Admin {
         AdminRequest::new(self, async move |call| {
             let response = call.send(Target::Any, request, RetryPolicy::lost()).await?;
             Error::check_response(response.error_code, response.error_message)?;
+
             let mut acls = Vec::new();
             for resource in response.resources {
                 let pattern =
                     pattern(resource.resource_type, resource.resource_name, resource.pattern_type);
                 acls.extend(resource.acls.into_iter().map(|acl| binding(pattern.clone(), acl)));
             }
+
             acls.sort_unstable();
             Ok(acls)
         })
@@ -81,6 +83,7 @@ impl Admin {
         let filters: Vec<AclFilter> = filters.into_iter().map(Into::into).collect();
         let on_wire = filters.iter().cloned().map(|filter| wire_filter!(DeleteAclsFilter, filter));
         let request = Versioned::new(DeleteAclsRequest { filters: on_wire.collect() });
+
         AdminRequest::new(self, async move |call| {
             let response = call.send(Target::Any, request, RetryPolicy::lost()).await?;
             let results = response.filter_results.into_iter().map(|result| {
@@ -92,7 +95,7 @@ impl Admin {
     }
 }
 
-/// Two messages have the fields of a filter.
+/// Builds a `DescribeAclsRequest` or a `DeleteAclsFilter`, which have the same fields.
 macro_rules! wire_filter {
     ($message:ident, $filter:ident) => {
         $message {

@@ -50,14 +50,17 @@ impl AdminBuilder {
     pub fn build(self) -> Result<Admin> {
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
+
         let clock = Arc::new(Clock::new());
         let (engine, mut handle) =
             AdminEngine::new(&config.client, self.topics, clock.machine.random_seed(), clock.now());
         handle.set_max_retries(config.retries);
+
         let signal = Arc::clone(handle.signal());
         let max_frame = config.client.max_response_size;
         let driver =
             driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+
         let timeout = config.api_timeout;
         let request_timeout = config.client.request_timeout;
         Ok(Admin(Arc::new(Client { handle, clock, driver, timeout, request_timeout })))

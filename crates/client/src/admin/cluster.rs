@@ -83,6 +83,7 @@ impl Admin {
                 }
                 described => described?,
             };
+
             cluster.brokers.sort_by_key(|broker| broker.id);
             Ok(cluster)
         })
@@ -108,9 +109,11 @@ impl Admin {
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Default::default()
         };
+
         AdminRequest::new(self, async move |call: Call| {
             let response = call.ask_any(request).await?;
             Error::check_response(response.error_code, None)?;
+
             let supported = response.supported_features.into_iter();
             let finalized = response.finalized_features.into_iter();
             Ok(FeatureMetadata {
@@ -149,6 +152,7 @@ impl Admin {
                         allow_downgrade: false,
                     }
                 });
+
                 UpdateFeaturesRequest {
                     feature_updates: updates.collect(),
                     timeout_ms: options.timeout_ms,
@@ -157,15 +161,16 @@ impl Admin {
             },
             |names, response| {
                 ItemError::check(response.error_code, response.error_message)?;
+
                 // Version 2 has no results for single features.
-                let implied = names.iter().filter(|_| response.results.is_empty());
-                let mut results: BTreeMap<_, _> =
-                    implied.map(|name| (name.clone(), Ok(()))).collect();
-                results.extend(
-                    response.results.into_iter().map(|one| {
-                        (one.feature, ItemError::check(one.error_code, one.error_message))
-                    }),
-                );
+                let mut results = BTreeMap::new();
+                if response.results.is_empty() {
+                    results.extend(names.iter().map(|name| (name.clone(), Ok(()))));
+                }
+                for result in response.results {
+                    let checked = ItemError::check(result.error_code, result.error_message);
+                    results.insert(result.feature, checked);
+                }
                 Ok(results)
             },
         ))
@@ -181,6 +186,7 @@ async fn describe(call: &Call) -> Result<ClusterDescription> {
     };
     let response = call.ask_any(request).await?;
     Error::check_response(response.error_code, response.error_message)?;
+
     let brokers = response.brokers.into_iter().map(|broker| BrokerDescription {
         id: broker.broker_id,
         host: broker.host,
@@ -188,6 +194,8 @@ async fn describe(call: &Call) -> Result<ClusterDescription> {
         rack: broker.rack,
         is_fenced: broker.is_fenced,
     });
+
+    // The operations are a bit field in which bit n stands for the operation with code n.
     let allowed =
         (0..31).filter(|code: &i8| response.cluster_authorized_operations & (1 << *code) != 0);
     Ok(ClusterDescription {
@@ -198,6 +206,7 @@ async fn describe(call: &Call) -> Result<ClusterDescription> {
     })
 }
 
+/// The fallback for brokers before Kafka 2.8, which do not have DescribeCluster.
 async fn describe_with_metadata(call: &Call) -> Result<ClusterDescription> {
     let metadata = call.metadata(Some(Vec::new())).await?;
     let brokers = metadata.brokers.into_iter().map(|node| BrokerDescription {

@@ -278,10 +278,9 @@ impl Admin {
                     result.configs.sort_by(|a, b| a.name.cmp(&b.name));
                     let entries = ItemError::check(result.error_code, result.error_message)
                         .map(|()| result.configs.into_iter().map(entry).collect());
-                    Some((
-                        ConfigResource::from_wire(result.resource_type, result.resource_name)?,
-                        entries,
-                    ))
+                    let resource =
+                        ConfigResource::from_wire(result.resource_type, result.resource_name)?;
+                    Some((resource, entries))
                 });
                 Ok(results)
             },
@@ -355,6 +354,7 @@ impl Admin {
 async fn list(call: &Call, resource_types: Vec<i8>) -> Result<Vec<ConfigResource>, Error> {
     let response = call.ask_any(ListConfigResourcesRequest { resource_types }).await?;
     Error::check_response(response.error_code, None)?;
+
     let listed = response.config_resources.into_iter();
     let mut resources: Vec<_> = listed
         .filter_map(|one| ConfigResource::from_wire(one.resource_type, one.resource_name))
@@ -371,6 +371,7 @@ fn entry(config: DescribeConfigsResourceResult) -> ConfigEntry {
         value: synonym.value.filter(|_| !is_sensitive),
         source: ConfigSource::from_code(synonym.source),
     });
+
     ConfigEntry {
         name: config.name,
         value: config.value.filter(|_| !is_sensitive),

@@ -81,19 +81,22 @@ impl Admin {
         // have no version that can encode it.
         let (owner_type, owner_name) =
             token.owner.as_deref().map(split_principal).unwrap_or_default();
-        let renewers = token.renewers.iter().map(|renewer| split_principal(renewer)).map(
-            |(principal_type, principal_name)| CreatableRenewers { principal_type, principal_name },
-        );
+        let renewers = token.renewers.iter().map(|renewer| {
+            let (principal_type, principal_name) = split_principal(renewer);
+            CreatableRenewers { principal_type, principal_name }
+        });
         let request = CreateDelegationTokenRequest {
             owner_principal_type: Some(owner_type),
             owner_principal_name: Some(owner_name),
             renewers: renewers.collect(),
             max_lifetime_ms: millis(token.max_lifetime),
         };
+
         AdminRequest::new(self, async move |call: Call| {
             let created =
                 call.send(Target::Any, Versioned::new(request), RetryPolicy::never()).await?;
             Error::check_response(created.error_code, None)?;
+
             Ok(DelegationToken {
                 token_id: created.token_id,
                 owner: format!("{}:{}", created.principal_type, created.principal_name),
@@ -111,6 +114,7 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             let response = call.ask_any(DescribeDelegationTokenRequest { owners: None }).await?;
             Error::check_response(response.error_code, None)?;
+
             let tokens = response.tokens.into_iter().map(|token| DelegationToken {
                 token_id: token.token_id,
                 owner: format!("{}:{}", token.principal_type, token.principal_name),
@@ -170,6 +174,7 @@ fn split_principal(principal: &str) -> (String, String) {
     (principal_type.to_owned(), name.to_owned())
 }
 
+/// Converts a period to milliseconds. Kafka's protocol uses -1 for a period that is not given.
 fn millis(time: Option<Duration>) -> i64 {
     time.map_or(-1, |time| time.as_millis().try_into().unwrap_or(i64::MAX))
 }

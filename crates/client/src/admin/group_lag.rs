@@ -71,8 +71,12 @@ impl PartitionLag {
         if self.is_beyond_end() {
             return None;
         }
-        let unread =
-            self.end.zip(self.next_offset()).map(|(end, next)| end.saturating_sub(next).max(0));
+
+        let unread = match (self.end, self.next_offset()) {
+            (Some(end), Some(next)) => Some(end.saturating_sub(next).max(0)),
+            _ => None,
+        };
+
         // Take the smaller figure: the broker's lag of a share group excludes finished records, but
         // includes deleted ones.
         [self.share_lag, unread].into_iter().flatten().min()
@@ -90,9 +94,10 @@ impl PartitionLag {
     /// Returns the number of offsets from the committed offset to the start of the log. Their
     /// records were deleted unread.
     pub fn deleted_unread(&self) -> i64 {
-        self.committed
-            .zip(self.start)
-            .map_or(0, |(committed, start)| start.saturating_sub(committed).max(0))
+        match (self.committed, self.start) {
+            (Some(committed), Some(start)) => start.saturating_sub(committed).max(0),
+            _ => 0,
+        }
     }
 
     /// Returns the first offset that the group has not finished, and that still exists.
@@ -169,17 +174,20 @@ impl GroupLag {
             lag.committed = Some(committed.offset);
             lag.share_lag = committed.share_lag;
         }
+
         for (index, member) in description.members.iter().enumerate() {
             for partition in &member.assignment {
                 partitions.entry(partition.clone()).or_default().owners.push(index);
             }
         }
+
         Self { description, partitions, offsets_error: offsets.err() }
     }
 
     fn with_ends(mut self, logs: &BTreeMap<TopicPartition, LogRange>) -> Self {
         let topics: BTreeSet<_> =
             self.partitions.keys().map(|partition| Arc::clone(&partition.topic)).collect();
+
         for topic in topics {
             let all =
                 TopicPartition::new(Arc::clone(&topic), 0)..=TopicPartition::new(topic, i32::MAX);
@@ -193,11 +201,13 @@ impl GroupLag {
                 }
             }
         }
+
         if let Some(read) = assigned_topics(&self.description) {
             for (partition, lag) in &mut self.partitions {
                 lag.is_topic_unassigned = !read.contains(&*partition.topic);
             }
         }
+
         self
     }
 }
@@ -244,17 +254,25 @@ impl Admin {
             let described =
                 call.admin.describe_group_progress(groups).timeout(call.timeout()).await?;
             let groups = described.map(GroupLag::without_ends);
+
             let wanted = groups
                 .iter()
                 .flat_map(|(_, group)| group)
                 .flat_map(|group| group.partitions.keys());
             let wanted: BTreeSet<_> = wanted.cloned().collect();
-            let mut end_errors = Vec::new();
+
             // Members and committed offsets are worth showing even if the end offsets are
             // unavailable. The end offsets are read after the commits. Otherwise a new commit could
             // seem to be beyond an old end.
-            let ends = log_ranges(&call, &wanted, &mut end_errors).await;
-            let ends = ends.map_err(|error| end_errors.push(error)).unwrap_or_default();
+            let mut end_errors = Vec::new();
+            let ends = match log_ranges(&call, &wanted, &mut end_errors).await {
+                Ok(ends) => ends,
+                Err(error) => {
+                    end_errors.push(error);
+                    BTreeMap::new()
+                }
+            };
+
             Ok(LagReport { groups: groups.map(|group| group.with_ends(&ends)), end_errors })
         })
     }
@@ -268,9 +286,17 @@ async fn log_ranges(
     errors: &mut Vec<Error>,
 ) -> Result<BTreeMap<TopicPartition, LogRange>> {
     let topics: BTreeSet<_> = wanted.iter().map(|partition| Arc::clone(&partition.topic)).collect();
+
     let mut available = Vec::new();
     for (_, topic) in call.admin.describe_topics(topics).timeout(call.timeout()).await? {
-        let Ok(topic) = topic.map_err(|error| errors.push(error)) else { continue };
+        let topic = match topic {
+            Ok(topic) => topic,
+            Err(error) => {
+                errors.push(error);
+                continue;
+            }
+        };
+
         for info in &topic.partitions {
             let partition = TopicPartition::new(topic.name.as_str(), info.partition);
             if info.leader.is_some() {
@@ -282,6 +308,7 @@ async fn log_ranges(
             }
         }
     }
+
     let list = |spec| {
         let partitions = available.iter().map(|partition| (partition.clone(), spec));
         call.admin
@@ -290,12 +317,21 @@ async fn log_ranges(
             .into_future()
     };
     let (starts, ends) = tokio::try_join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest))?;
+
     let mut logs = BTreeMap::new();
     for ((partition, end), (_, start)) in ends.into_iter().zip(starts) {
-        let Ok(Some(end)) = end.map_err(|error| errors.push(error)) else { continue };
+        let end = match end {
+            Ok(Some(end)) => end,
+            Ok(None) => continue,
+            Err(error) => {
+                errors.push(error);
+                continue;
+            }
+        };
         let start = start.map_err(|error| errors.push(error)).unwrap_or_default();
         logs.insert(partition, LogRange { start, end });
     }
+
     Ok(logs)
 }
 

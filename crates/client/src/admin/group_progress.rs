@@ -50,6 +50,7 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             let admin = &call.admin;
             let timeout = call.timeout();
+
             let described = admin.describe_groups(&groups).timeout(timeout).into_future();
             let offsets = admin.list_group_offsets(&groups).timeout(timeout).into_future();
             let both = tokio::try_join!(described, offsets)?;
@@ -57,6 +58,8 @@ impl Admin {
                 offset: committed.offset,
                 share_lag: None,
             });
+
+            // A share group is not found by the requests for consumer groups.
             let others = not_found(&all);
             if !others.is_empty() {
                 let described = admin.describe_share_groups(&others).timeout(timeout).into_future();
@@ -67,11 +70,15 @@ impl Admin {
                     offset: start.start_offset,
                     share_lag: start.lag,
                 });
+
+                // A broker without share groups cannot have this group, so GROUP_ID_NOT_FOUND
+                // stands.
                 shared.retain(|_, result| {
                     !result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unsupported)
                 });
                 all.extend(shared);
             }
+
             Ok(PerItem::in_order(groups, all))
         })
     }
@@ -93,9 +100,13 @@ fn combine<O>(
 }
 
 fn not_found(groups: &BTreeMap<String, Result<GroupProgress>>) -> Vec<String> {
-    let codes = groups.iter().filter_map(|(id, result)| Some((id, result.as_ref().err()?.code()?)));
-    codes
-        .filter(|(_, code)| *code == ErrorCode::GROUP_ID_NOT_FOUND)
-        .map(|(id, _)| id.clone())
-        .collect()
+    let mut ids = Vec::new();
+    for (id, result) in groups {
+        if let Err(error) = result
+            && error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND)
+        {
+            ids.push(id.clone());
+        }
+    }
+    ids
 }

@@ -23,7 +23,10 @@ const CONSUMER: &str = "consumer";
 
 /// Defines an enum whose variants brokers send by their names.
 macro_rules! named_enum {
-    ($(#[$doc:meta])* $type:ident { $($(#[$variant_doc:meta])* $variant:ident = $name:literal,)* }) => {
+    (
+        $(#[$doc:meta])*
+        $type:ident { $($(#[$variant_doc:meta])* $variant:ident = $name:literal,)* }
+    ) => {
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
@@ -170,6 +173,7 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             let listed = call.send_items(calls::list_groups(call.brokers().await?)).await?;
             let mut listed = listed.map(|groups| Vec::from_iter(groups.into_iter().map(listing)));
+
             let mut seen = BTreeSet::new();
             for groups in listed.0.iter_mut().filter_map(|(_, groups)| groups.as_mut().ok()) {
                 groups.retain(|group| seen.insert(group.group_id.clone()));
@@ -197,7 +201,7 @@ impl Admin {
     ) -> AdminRequest<PerItem<String, ()>> {
         self.request_items(remove_members(
             group.to_owned(),
-            names(instance_ids).into_iter().map(|id| (id, true)),
+            names(instance_ids).into_iter().map(|id| (id, MemberIdKind::InstanceId)),
         ))
     }
 
@@ -208,7 +212,10 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             let members = describe(&call, vec![group.clone()]).await?.one()?.members.into_iter();
             let ids: Vec<_> = members
-                .map(|member| member.instance_id.map_or((member.member_id, false), |id| (id, true)))
+                .map(|member| match member.instance_id {
+                    Some(id) => (id, MemberIdKind::InstanceId),
+                    None => (member.member_id, MemberIdKind::MemberId),
+                })
                 .collect();
             call.send_items(remove_members(group, ids)).await
         })
@@ -277,6 +284,7 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             check_unique(&partitions)?;
             let sent: Vec<_> = writes.into_iter().map(|write| call.send_items(write)).collect();
+
             let mut results = Vec::new();
             for response in sent {
                 for (partition, code) in response.await?.all()?.into_iter().flatten() {
@@ -284,6 +292,7 @@ impl Admin {
                     results.push((partition, checked));
                 }
             }
+
             Ok(PerItem::in_order(partitions, results))
         })
     }
@@ -291,6 +300,7 @@ impl Admin {
 
 async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
     let mut described = call.send_items(calls::describe_groups(groups)).await?;
+
     // Each type has its own request. Both miss a group that changes its type between them, which
     // happens when its first KIP-848 member joins.
     let is_missed = |result: &Result<_>| {
@@ -299,23 +309,30 @@ async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, Gr
     let missed: Vec<_> = described.0.iter_mut().filter(|(_, result)| is_missed(result)).collect();
     if !missed.is_empty() {
         let ids = missed.iter().map(|(id, _)| id.clone()).collect();
-        for (first, second) in
-            missed.into_iter().zip(call.send_items(calls::describe_groups(ids)).await?)
-        {
+        let repeated = call.send_items(calls::describe_groups(ids)).await?;
+        for (first, second) in missed.into_iter().zip(repeated) {
             *first = second;
         }
     }
+
     Ok(described.map(|group| match group {
         AnyDescribedGroup::Classic(group) => classic_group(group),
         AnyDescribedGroup::Consumer(group) => consumer_group(group),
     }))
 }
 
-/// Builds the call that removes members. The flag beside each id is true for an instance id, and
-/// false for a member id.
+/// Which of its two ids names a member that is to be removed.
+#[derive(Clone, Copy)]
+enum MemberIdKind {
+    /// The group.instance.id of a static member.
+    InstanceId,
+    MemberId,
+}
+
+/// Builds the call that removes members.
 fn remove_members(
     group: String,
-    ids: impl IntoIterator<Item = (String, bool)>,
+    ids: impl IntoIterator<Item = (String, MemberIdKind)>,
 ) -> ItemCall<String, ()> {
     ItemCall::with_inputs(
         ItemRoute::to(Target::group_coordinator(&group), |id| {
@@ -323,9 +340,11 @@ fn remove_members(
         }),
         ids,
         move |ids, _| {
-            let members = ids.into_iter().map(|(id, is_static)| {
-                let (member_id, group_instance_id) =
-                    if is_static { (String::new(), Some(id)) } else { (id, None) };
+            let members = ids.into_iter().map(|(id, kind)| {
+                let (member_id, group_instance_id) = match kind {
+                    MemberIdKind::InstanceId => (String::new(), Some(id)),
+                    MemberIdKind::MemberId => (id, None),
+                };
                 MemberIdentity {
                     member_id,
                     group_instance_id,
@@ -341,11 +360,9 @@ fn remove_members(
         |_, response| {
             ItemError::check(response.error_code, None)?;
             let members = response.members.into_iter();
-            Ok(members.map(|left| {
-                (
-                    left.group_instance_id.unwrap_or(left.member_id),
-                    ItemError::check(left.error_code, None),
-                )
+            Ok(members.map(|member| {
+                let id = member.group_instance_id.unwrap_or(member.member_id);
+                (id, ItemError::check(member.error_code, None))
             }))
         },
     )
@@ -382,6 +399,7 @@ fn classic_group(group: describe_groups_response::DescribedGroup) -> GroupDescri
         target_assignment: None,
         member_epoch: None,
     });
+
     GroupDescription {
         group_id: group.group_id,
         group_type: GroupType::Classic,
@@ -403,6 +421,7 @@ fn consumer_group(group: consumer_group_describe_response::DescribedGroup) -> Gr
         target_assignment: Some(partitions_of(member.target_assignment)),
         member_epoch: Some(member.member_epoch),
     });
+
     GroupDescription {
         group_id: group.group_id,
         group_type: GroupType::Consumer,

@@ -135,6 +135,7 @@ impl Admin {
                 for (replica, path) in paths {
                     by_path.entry(path).or_default().push(replica.partition);
                 }
+
                 let dirs = by_path.into_iter().map(|(path, partitions)| {
                     let topics = by_topic(partitions.iter().map(|at| (at, at.partition)))
                         .map(|(name, partitions)| AlterReplicaLogDirTopic { name, partitions })
@@ -159,10 +160,12 @@ impl Admin {
 
 fn log_dirs(response: DescribeLogDirsResponse) -> Result<Vec<LogDirDescription>, ItemError> {
     ItemError::check(response.error_code, None)?;
+
     // Before version 3, the response has no field for this error.
     if response.results.is_empty() {
         return Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED.into());
     }
+
     let dirs = response.results.into_iter().map(|dir| {
         let replicas = dir.topics.into_iter().flat_map(|topic| {
             of_topic(topic.name, topic.partitions, |log| {
@@ -174,6 +177,7 @@ fn log_dirs(response: DescribeLogDirsResponse) -> Result<Vec<LogDirDescription>,
                 (log.partition_index, info)
             })
         });
+
         LogDirDescription {
             path: dir.log_dir,
             error: Some(dir.error_code).filter(|code| !code.is_ok()),

@@ -57,9 +57,10 @@ impl OffsetResetPlan {
     /// this while the group has members.
     pub fn apply(&self, admin: &Admin) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let offsets = self.changes.iter().map(|change| (change.partition.clone(), change.new));
-        match self.is_share_group {
-            true => admin.alter_share_group_offsets(&self.group_id, offsets),
-            false => admin.alter_group_offsets(&self.group_id, offsets),
+        if self.is_share_group {
+            admin.alter_share_group_offsets(&self.group_id, offsets)
+        } else {
+            admin.alter_group_offsets(&self.group_id, offsets)
         }
     }
 }
@@ -110,9 +111,11 @@ async fn plan(
         }
         Err(error) => return Err(error),
     };
+
     if let ResetTarget::Shift(_) = target {
         partitions.retain(|partition| committed.contains_key(partition));
     }
+
     let list = |spec| {
         let specs: Vec<_> = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
         call.admin.list_offsets(specs).timeout(call.timeout())
@@ -123,13 +126,19 @@ async fn plan(
     };
     let starts = list(OffsetSpec::Earliest).await?.all()?;
     let ends = list(OffsetSpec::Latest).await?.all()?;
+
     let mut changes = Vec::new();
     for (index, partition) in partitions.into_iter().enumerate() {
-        let Some((start, end)) = starts[index].zip(ends[index]).filter(|(start, end)| start <= end)
-        else {
-            let text = format!("the leader of {partition} returned no valid offsets");
-            return Err(Error::new(ErrorKind::Unreachable, text).at(&partition).retriable(true));
+        let (start, end) = match (starts[index], ends[index]) {
+            (Some(start), Some(end)) if start <= end => (start, end),
+            _ => {
+                let text = format!("the leader of {partition} returned no valid offsets");
+                return Err(Error::new(ErrorKind::Unreachable, text)
+                    .at(&partition)
+                    .retriable(true));
+            }
         };
+
         let old = committed.get(&partition).map(|committed| committed.offset);
         let new = match target {
             ResetTarget::Earliest => start,
@@ -140,5 +149,6 @@ async fn plan(
         };
         changes.push(OffsetChange { partition, old, new: new.clamp(start, end) });
     }
+
     Ok(OffsetResetPlan { group_id, is_share_group, changes })
 }

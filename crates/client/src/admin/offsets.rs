@@ -86,10 +86,8 @@ impl Admin {
             |_, response| {
                 let results = response.topics.into_iter().flat_map(|topic| {
                     of_topic(topic.name, topic.partitions, |log| {
-                        (
-                            log.partition_index,
-                            ItemError::check(log.error_code, None).map(|()| log.low_watermark),
-                        )
+                        let checked = ItemError::check(log.error_code, None);
+                        (log.partition_index, checked.map(|()| log.low_watermark))
                     })
                 });
                 Ok(results)

@@ -78,13 +78,16 @@ impl Admin {
             let log = response.topics.first().and_then(|topic| topic.partitions.first());
             log.map_or(response.error_code, |log| log.error_code)
         };
+
         AdminRequest::new(self, async move |call: Call| {
             let response =
                 call.ask_controller(DescribeQuorumRequest { topics: vec![topic] }, code_of).await?;
             Error::check_response(response.error_code, response.error_message)?;
+
             let log = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
             let log = log.ok_or_else(|| Error::incomplete("the quorum"))?;
             Error::check_response(log.error_code, log.error_message)?;
+
             let replicas = |states: &[ReplicaState]| {
                 states.iter().map(|state| replica(state, &response.nodes)).collect()
             };
@@ -109,6 +112,7 @@ impl Admin {
             .into_iter()
             .map(|at| Listener { name: at.listener, host: at.host, port: at.port })
             .collect();
+
         AdminRequest::new(self, async move |call: Call| {
             let request = AddRaftVoterRequest {
                 cluster_id: None,

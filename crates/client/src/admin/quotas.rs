@@ -126,9 +126,11 @@ impl Admin {
         });
         let request =
             DescribeClientQuotasRequest { components: components.collect(), strict: false };
+
         AdminRequest::new(self, async move |call| {
             let response = call.ask_any(request).await?;
             Error::check_response(response.error_code, response.error_message)?;
+
             let entries = response.entries.into_iter().flatten().map(|entry| {
                 let parts =
                     entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
@@ -166,10 +168,8 @@ impl Admin {
                 let results = response.entries.into_iter().map(|entry| {
                     let parts =
                         entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
-                    (
-                        QuotaEntity(parts.collect()),
-                        ItemError::check(entry.error_code, entry.error_message),
-                    )
+                    let checked = ItemError::check(entry.error_code, entry.error_message);
+                    (QuotaEntity(parts.collect()), checked)
                 });
                 Ok(results)
             },

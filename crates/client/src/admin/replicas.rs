@@ -74,12 +74,11 @@ impl Admin {
             };
             let response = call.ask_controller(request, |response| response.error_code).await?;
             Error::check_response(response.error_code, None)?;
+
             let view = call.admin.0.handle.metadata().view();
             let results = elections(response).into_iter().map(|(at, result)| {
-                (
-                    at.clone(),
-                    result.map_err(|error| Subject::Partition(at).error(error, &view.cluster)),
-                )
+                let subject = Subject::Partition(at.clone());
+                (at, result.map_err(|error| subject.error(error, &view.cluster)))
             });
             Ok(PerItem(results.collect()))
         })
@@ -99,13 +98,11 @@ impl Admin {
             targets,
             |targets, options| {
                 let entries = targets.iter().map(|(at, replicas)| {
-                    (
-                        at,
-                        ReassignablePartition {
-                            partition_index: at.partition,
-                            replicas: replicas.clone(),
-                        },
-                    )
+                    let partition = ReassignablePartition {
+                        partition_index: at.partition,
+                        replicas: replicas.clone(),
+                    };
+                    (at, partition)
                 });
                 let topics = by_topic(entries)
                     .map(|(name, partitions)| ReassignableTopic { name, partitions })
@@ -137,6 +134,7 @@ impl Admin {
                 ListPartitionReassignmentsRequest { timeout_ms: call.timeout_ms(), topics: None };
             let response = call.ask_controller(request, |response| response.error_code).await?;
             Error::check_response(response.error_code, response.error_message)?;
+
             let moving = response.topics.into_iter().flat_map(|topic| {
                 of_topic(topic.name, topic.partitions, |one| {
                     let reassignment = PartitionReassignment {

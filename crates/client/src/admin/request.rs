@@ -92,9 +92,8 @@ impl Call {
     /// Returns the ids of the live brokers, sorted.
     pub(super) async fn brokers(&self) -> Result<Vec<NodeId>> {
         let metadata = self.metadata(Some(Vec::new())).await?;
-        Ok(BTreeSet::from_iter(metadata.brokers.iter().map(|broker| broker.node_id))
-            .into_iter()
-            .collect())
+        let ids: BTreeSet<_> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
+        Ok(ids.into_iter().collect())
     }
 
     /// Starts a call immediately, and returns the future of its results. Its items may belong to
@@ -113,10 +112,8 @@ impl Call {
     /// the response: otherwise the client would repeat a request that the broker is still
     /// executing, and get an error such as TOPIC_ALREADY_EXISTS.
     pub(super) fn timeout_ms(&self) -> i32 {
-        i32::try_from(
-            (self.deadline - self.started_at).min(self.admin.0.request_timeout).as_millis(),
-        )
-        .unwrap_or(i32::MAX)
+        let timeout = self.timeout().min(self.admin.0.request_timeout);
+        i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX)
     }
 }
 
@@ -183,6 +180,7 @@ impl<T, O> IntoFuture for AdminRequest<T, O> {
         if let Err(error) = self.admin.0.clock.process.check() {
             return Box::pin(async { Err(error) });
         }
+
         let started_at = self.admin.0.clock.now();
         (self.call)(Call {
             admin: self.admin,

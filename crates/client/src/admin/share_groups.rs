@@ -136,6 +136,7 @@ impl Admin {
 
 fn share_group(group: DescribedGroup) -> Result<GroupDescription, ItemError> {
     ItemError::check(group.error_code, group.error_message)?;
+
     let members = group.members.into_iter().map(|member| {
         let topics = member.assignment.topic_partitions.into_iter();
         MemberDescription {
@@ -150,6 +151,7 @@ fn share_group(group: DescribedGroup) -> Result<GroupDescription, ItemError> {
             member_epoch: Some(member.member_epoch),
         }
     });
+
     Ok(GroupDescription {
         group_id: group.group_id,
         group_type: GroupType::Share,
@@ -165,18 +167,20 @@ fn offsets(
     group: DescribeShareGroupOffsetsResponseGroup,
 ) -> Result<BTreeMap<TopicPartition, SharePartitionOffset>, ItemError> {
     ItemError::check(group.error_code, group.error_message)?;
+
     let mut offsets = BTreeMap::new();
     for topic in group.topics {
-        for (at, one) in
-            of_topic(topic.topic_name, topic.partitions, |one| (one.partition_index, one))
-        {
+        let partitions =
+            of_topic(topic.topic_name, topic.partitions, |one| (one.partition_index, one));
+        for (at, one) in partitions {
             ItemError::check(one.error_code, one.error_message)?;
-            let leader_epoch = known(one.leader_epoch);
-            let lag = known(one.lag);
-            offsets.extend(known(one.start_offset).map(|start_offset| {
-                (at, SharePartitionOffset { start_offset, leader_epoch, lag })
-            }));
+            if let Some(start_offset) = known(one.start_offset) {
+                let leader_epoch = known(one.leader_epoch);
+                let lag = known(one.lag);
+                offsets.insert(at, SharePartitionOffset { start_offset, leader_epoch, lag });
+            }
         }
     }
+
     Ok(offsets)
 }

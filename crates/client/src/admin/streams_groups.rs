@@ -101,6 +101,7 @@ impl Admin {
 
 fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemError> {
     ItemError::check(group.error_code, group.error_message)?;
+
     let (topology_epoch, parts) =
         group.topology.map(|topology| (topology.epoch, topology.subtopologies)).unzip();
     let names = |topics: Vec<TopicInfo>| topics.into_iter().map(|topic| topic.name).collect();
@@ -111,6 +112,7 @@ fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemE
         repartition_sink_topics: part.repartition_sink_topics,
         state_changelog_topics: names(part.state_changelog_topics),
     });
+
     let members = group.members.into_iter().map(|member| StreamsMemberDescription {
         member_id: member.member_id,
         member_epoch: member.member_epoch,
@@ -121,6 +123,7 @@ fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemE
         assignment: tasks(member.assignment),
         target_assignment: tasks(member.target_assignment),
     });
+
     Ok(StreamsGroupDescription {
         state: GroupState::from_name(group.group_state),
         group_epoch: group.group_epoch,

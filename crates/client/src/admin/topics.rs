@@ -176,6 +176,7 @@ impl From<MetadataResponseTopic> for TopicDescription {
         });
         let mut partitions: Vec<_> = partitions.collect();
         partitions.sort_by_key(|partition| partition.partition);
+
         Self {
             name: topic.name.unwrap_or_default(),
             id: topic.topic_id,
@@ -226,14 +227,13 @@ impl Admin {
                         partitions: known(topic.num_partitions),
                         replication_factor: known(topic.replication_factor),
                     };
-                    (
-                        topic.name,
-                        ItemError::check(topic.error_code, topic.error_message).map(|()| created),
-                    )
+                    let checked = ItemError::check(topic.error_code, topic.error_message);
+                    (topic.name, checked.map(|()| created))
                 });
                 Ok(results)
             },
         );
+
         AdminRequest::new(self, async move |call: Call| {
             let created = call.send_items(creation).await?;
             if call.options.waits_for_leaders && !call.options.validate_only {
@@ -295,10 +295,8 @@ impl Admin {
             },
             |_, response| {
                 let results = response.responses.into_iter().map(|topic| {
-                    (
-                        topic.name.unwrap_or_default(),
-                        ItemError::check(topic.error_code, topic.error_message),
-                    )
+                    let checked = ItemError::check(topic.error_code, topic.error_message);
+                    (topic.name.unwrap_or_default(), checked)
                 });
                 Ok(results)
             },
@@ -378,11 +376,8 @@ impl Admin {
             |_, response| {
                 let topics = response.topics.into_iter();
                 Ok(topics.map(|topic| {
-                    (
-                        topic.topic_id,
-                        ItemError::check(topic.error_code, None)
-                            .map(|()| TopicDescription::from(topic)),
-                    )
+                    let checked = ItemError::check(topic.error_code, None);
+                    (topic.topic_id, checked.map(|()| TopicDescription::from(topic)))
                 }))
             },
         ))
@@ -423,19 +418,13 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
         ids.keys()
             .map(|name| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
     );
+
     let checks = ItemCall::new(
         ItemRoute::brokers(),
         brokers,
         move |_, _| request.clone(),
         move |broker, response| {
-            let is_pending = |topic: &MetadataResponseTopic| {
-                // A broker that lags behind may still have a deleted topic of this name.
-                let new_id =
-                    topic.name.as_ref().and_then(|name| ids.get(name)).filter(|id| !id.is_zero());
-                topic.error_code.is_retriable()
-                    || new_id.is_some_and(|id| !topic.topic_id.is_zero() && topic.topic_id != *id)
-                    || topic.partitions.iter().any(|partition| partition.leader_id < 0)
-            };
+            let is_pending = |topic: &MetadataResponseTopic| is_creation_pending(topic, &ids);
             let Some(topic) = response.topics.into_iter().find(is_pending) else {
                 return Ok(only_item(broker, Ok(())));
             };
@@ -445,12 +434,32 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
             Err(ItemError::Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message })
         },
     );
+
     let checked = call.send_items(checks.skip_unreachable_brokers()).await?;
+
     // Unreachable brokers can be skipped, because they cannot give this client stale metadata. But
     // at least one broker must have confirmed the leaders.
     let is_confirmed = checked.iter().any(|(_, result)| result.is_ok());
-    let mut errors = checked.into_iter().filter_map(|(_, result)| result.err());
-    errors.find(|error| !is_confirmed || error.kind() == ErrorKind::Timeout).map_or(Ok(()), Err)
+    for (_, result) in checked {
+        if let Err(error) = result
+            && (!is_confirmed || error.kind() == ErrorKind::Timeout)
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// Whether a broker's metadata does not show a new topic with all its leaders yet.
+fn is_creation_pending(topic: &MetadataResponseTopic, new_ids: &BTreeMap<String, Uuid>) -> bool {
+    // A broker that lags behind may still have a deleted topic of this name. Brokers before Kafka
+    // 2.8 return zero for all ids, so those cannot be compared.
+    let new_id = topic.name.as_ref().and_then(|name| new_ids.get(name));
+    let is_older_topic = new_id
+        .is_some_and(|id| !id.is_zero() && !topic.topic_id.is_zero() && topic.topic_id != *id);
+    let lacks_leader = topic.partitions.iter().any(|partition| partition.leader_id < 0);
+
+    topic.error_code.is_retriable() || is_older_topic || lacks_leader
 }
 
 async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<DescribedTopics> {
@@ -463,11 +472,13 @@ async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<Descri
             .ask_any(DescribeTopicPartitionsRequest { topics, cursor, ..Default::default() })
             .await?;
         page.topics.into_iter().for_each(|topic| add_page(&mut described, topic));
+
         let Some(next) = page.next_cursor else { break };
         names.retain(|name| *name >= next.topic_name);
         cursor =
             Some(Cursor { topic_name: next.topic_name, partition_index: next.partition_index });
     }
+
     Ok(described)
 }
 
@@ -479,6 +490,7 @@ fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsRespon
         is_internal: page.is_internal,
         partitions: Vec::new(),
     };
+
     let topic = described.remove(&name).unwrap_or(Ok(empty)).and_then(|mut topic| {
         Error::check_topic(&name, page.error_code, None)?;
         if topic.id != page.topic_id {
@@ -488,6 +500,7 @@ fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsRespon
                 Some("it was deleted and recreated during the call"),
             )?;
         }
+
         topic.partitions.extend(page.partitions.into_iter().map(described_partition));
         topic.partitions.sort_by_key(|partition| partition.partition);
         topic.partitions.dedup_by_key(|partition| partition.partition);
@@ -496,6 +509,7 @@ fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsRespon
     described.insert(name, topic);
 }
 
+/// The fallback for brokers that do not have DescribeTopicPartitions.
 async fn describe_with_metadata(call: &Call, names: Vec<String>) -> Result<DescribedTopics> {
     let described = call.metadata(Some(names)).await?.topics.into_iter().map(|topic| {
         let name = topic.name.clone().unwrap_or_default();

@@ -122,6 +122,7 @@ impl Admin {
                             message,
                         });
                     }
+
                     let listed =
                         response.transaction_states.into_iter().map(|one| TransactionListing {
                             transactional_id: one.transactional_id,
@@ -161,10 +162,8 @@ impl Admin {
                         start_timestamp: known(one.transaction_start_time_ms),
                         partitions: partitions.collect(),
                     };
-                    (
-                        one.transactional_id,
-                        ItemError::check(one.error_code, None).map(|()| described),
-                    )
+                    let checked = ItemError::check(one.error_code, None);
+                    (one.transactional_id, checked.map(|()| described))
                 });
                 Ok(results)
             },
@@ -179,9 +178,11 @@ impl Admin {
     {
         let partitions: Vec<_> = partitions.into_iter().collect();
         AdminRequest::new(self, move |call: Call| {
-            let route = call.options.broker.map_or_else(ItemRoute::leaders, |id| {
-                ItemRoute::to(Target::Node(id), Subject::Partition)
-            });
+            let route = match call.options.broker {
+                Some(id) => ItemRoute::to(Target::Node(id), Subject::Partition),
+                None => ItemRoute::leaders(),
+            };
+
             call.send_items(ItemCall::new(
                 route,
                 partitions,
@@ -194,11 +195,9 @@ impl Admin {
                     let results = response.topics.into_iter().flat_map(|topic| {
                         of_topic(topic.name, topic.partitions, |one| {
                             let checked = ItemError::check(one.error_code, one.error_message);
-                            (
-                                one.partition_index,
-                                checked
-                                    .map(|()| one.active_producers.iter().map(producer).collect()),
-                            )
+                            let producers = checked
+                                .map(|()| one.active_producers.iter().map(producer).collect());
+                            (one.partition_index, producers)
                         })
                     });
                     Ok(results)
@@ -228,6 +227,7 @@ impl Admin {
             coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
             ..Default::default()
         };
+
         self.request_items(ItemCall::new(
             ItemRoute::leaders(),
             [partition],

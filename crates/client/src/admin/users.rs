@@ -123,11 +123,8 @@ impl Admin {
         let users = names(users);
         AdminRequest::new(self, async move |call| {
             check_unique(&users)?;
-            let described = describe(
-                &call,
-                Some(users.iter().cloned().map(|name| UserName { name }).collect()),
-            )
-            .await?;
+            let requested = users.iter().cloned().map(|name| UserName { name }).collect();
+            let described = describe(&call, Some(requested)).await?;
             Ok(PerItem::in_order(users, described))
         })
     }
@@ -159,6 +156,7 @@ async fn describe(
 ) -> Result<Vec<(String, Result<Vec<ScramCredentialInfo>>)>> {
     let response = call.ask_any(DescribeUserScramCredentialsRequest { users }).await?;
     Error::check_response(response.error_code, response.error_message)?;
+
     let described = response.results.into_iter().map(|result| {
         let infos = ScramMechanism::ALL.into_iter().filter_map(|mechanism| {
             let info =
@@ -174,6 +172,7 @@ async fn describe(
 async fn alter(call: &Call, alterations: Vec<ScramAlteration>) -> Result<PerItem<String, ()>> {
     let users: Vec<_> = alterations.iter().map(|alteration| alteration.user.clone()).collect();
     check_unique(&users)?;
+
     // PBKDF2 takes milliseconds for each user, and the caller may have no tokio runtime.
     let (sender, derived) = tokio::sync::oneshot::channel();
     let failed = |error: &dyn fmt::Display| {
@@ -183,11 +182,13 @@ async fn alter(call: &Call, alterations: Vec<ScramAlteration>) -> Result<PerItem
         .spawn(move || drop(sender.send(to_request(alterations))))
         .map_err(|error| failed(&error))?;
     let request = derived.await.map_err(|error| failed(&error))??;
+
     let response = call
         .ask_controller(request, |response| {
             response.results.first().map_or(ErrorCode::NONE, |user| user.error_code)
         })
         .await?;
+
     let answered = response.results.into_iter().map(|result| {
         let checked = Error::check_response(result.error_code, result.error_message);
         (result.user, checked)
@@ -222,5 +223,6 @@ fn to_request(alterations: Vec<ScramAlteration>) -> Result<AlterUserScramCredent
             }
         }
     }
+
     Ok(request)
 }
