@@ -264,6 +264,7 @@ impl ConsumerRecords {
         let mut cursor = Cursor::default();
         while let Some(record) = cursor.next_slowly(self) {
             handle(record?.as_borrowed())?;
+            // The rest of the open batch can be borrowed without decoding it into owned records.
             if let Some(AnyRecords::Current(open)) = &mut cursor.open {
                 while let Some(record) = open.borrow_next_within(self.fast_offsets()) {
                     handle(record)?;
@@ -273,8 +274,8 @@ impl ConsumerRecords {
         Ok(())
     }
 
-    /// The offsets that need no [`Cursor::next_slowly`]. The last record may have to leave a
-    /// bookmark.
+    /// The offsets that need no [`Cursor::next_slowly`]. The last record is excluded, because it
+    /// may have to save the decode position for the next poll.
     #[inline]
     fn fast_offsets(&self) -> Range<i64> {
         self.from..self.next_offset.saturating_sub(1)
@@ -314,6 +315,7 @@ impl ConsumerRecords {
         if let Some(rest) = self.decode_position.get(batch, self.from) {
             return Ok(rest);
         }
+
         let records = batch.records(DECOMPRESSED_MAX)?;
         if batch.next_offset() > self.next_offset {
             self.decode_position.set(batch.base_offset(), &records);
@@ -329,6 +331,7 @@ impl ConsumerRecords {
         let offset =
             decodable.last().map_or(batch.base_offset(), |last| last.offset.saturating_add(1));
         let offset = offset.min(self.next_offset).max(self.from);
+
         let partition = TopicPartition::new(Arc::clone(&self.topic), self.partition);
         self.origin.stop_at(&partition, offset);
         Error::of_records(&partition, offset, error)
@@ -383,6 +386,7 @@ impl Cursor {
                 Err(error) => return Some(Err(error)),
             }
         };
+
         let batch = records.batches.get(self.batch)?;
         Some(Ok(ConsumerRecord {
             topic: Arc::clone(&records.topic),
@@ -410,9 +414,12 @@ impl Cursor {
                     Err(error) => Some(Err(error)),
                 },
             };
+
             match next {
                 Some(Ok(record)) if record.offset < records.from => {}
                 Some(Ok(record)) if record.offset < records.next_offset => {
+                    // If the poll ends within this batch, the next poll continues decoding from
+                    // here.
                     if record.offset + 1 == records.next_offset
                         && batch.next_offset() > records.next_offset
                         && let Some(rest) = &self.open
@@ -461,8 +468,9 @@ mod tests {
     /// Two records in a compressed message of format 1, at 10 and 11, with LogAppendTime 5000: as
     /// the Java client writes them, with another offset.
     fn legacy_records() -> Vec<u8> {
-        let hex = "000000000000000b0000004fc06eabec01090000000000001388ffffffff000000391f8b08000000000000ff63608003\
-             49fdc77f3733724038c21dff8100c860cecf4b852a6004297271fda882a9a8a43c1f007f9d70254a000000";
+        let hex = "000000000000000b0000004fc06eabec01090000000000001388ffffffff00000039\
+             1f8b08000000000000ff6360800349fdc77f3733724038c21dff8100c860cecf4b852a6004297271\
+             fda882a9a8a43c1f007f9d70254a000000";
         let digits = hex.as_bytes().chunks_exact(2).filter_map(|pair| str::from_utf8(pair).ok());
         digits.filter_map(|pair| u8::from_str_radix(pair, 16).ok()).collect()
     }

@@ -57,6 +57,7 @@ impl<C> ConsumerBuilder<C> {
             |consumer| GroupConfig { group_id: id.to_owned(), consumer, ..Default::default() };
         let mut settings = self.settings.map(of_group);
         self.group_settings.apply_to(&mut settings);
+
         if settings.config.group_id != id {
             settings.refuse_second_group_id();
         }
@@ -116,6 +117,7 @@ impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
         let (config, channels) = self.settings.finish()?;
         config.consumer.client.validate()?;
         config.validate()?;
+
         let clock = Arc::new(Clock::new());
         let (engine, handle) = ConsumerEngine::new_member(
             &config,
@@ -123,10 +125,12 @@ impl<C: From<GroupConsumer>> GroupConsumerBuilder<C> {
             clock.machine.random_seed(),
             clock.now(),
         );
+
         let signal = Arc::clone(handle.consumer().client().signal());
         let max_frame = config.consumer.max_response_size();
         let driver =
             driver::spawn("milena-group", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+
         let control = GroupControl { handle, clock, commits: PhantomData };
         let callbacks = Callbacks::new(self.listener);
         Ok(GroupConsumer { control, driver, callbacks, source: PartitionSource::None }.into())

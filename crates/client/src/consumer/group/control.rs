@@ -94,8 +94,9 @@ impl GroupControl {
         let partition = partition_of(last_handled);
         let offset = offset_of(last_handled.position_after());
         check_start(&partition, StartAt::Offset(offset.offset), true)?;
-        self.commit_scope(CommitScope::Records([(partition, (offset, last_handled.origin))].into()))
-            .await
+
+        let records = [(partition, (offset, last_handled.origin))].into();
+        self.commit_scope(CommitScope::Records(records)).await
     }
 
     /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next
@@ -115,9 +116,10 @@ impl GroupControl {
     ) -> Result<()> {
         let offsets: BTreeMap<_, OffsetAndMetadata> =
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
-        offsets.iter().try_for_each(|(partition, of)| {
-            check_start(partition, StartAt::Offset(of.offset), true)
-        })?;
+        for (partition, committed) in &offsets {
+            check_start(partition, StartAt::Offset(committed.offset), true)?;
+        }
+
         self.commit_scope(CommitScope::Offsets(offsets)).await
     }
 

@@ -126,6 +126,7 @@ impl GroupConsumer {
     /// not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         self.control.clock.process.check()?;
+
         let names: BTreeSet<Arc<str>> =
             topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.is_empty() {
@@ -135,6 +136,7 @@ impl GroupConsumer {
         if names.iter().any(|name| name.trim().is_empty()) {
             return Err(refused("cannot subscribe: the name of a topic is empty"));
         }
+
         self.select(TopicSelection::Names(names.into_iter().collect()), PartitionSource::Names)
     }
 
@@ -192,7 +194,10 @@ impl GroupConsumer {
         partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>,
     ) -> Result<()> {
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
-        starts.iter().try_for_each(|(partition, start)| check_start(partition, *start, true))?;
+        for (partition, start) in &starts {
+            check_start(partition, *start, true)?;
+        }
+
         self.change_source(PartitionSource::Assigned)?;
         self.control.handle.assign(starts, self.control.clock.now());
         Ok(())
@@ -206,13 +211,16 @@ impl GroupConsumer {
 
     fn change_source(&mut self, source: PartitionSource) -> Result<()> {
         self.control.clock.process.check()?;
+
         let is_leaving = source == PartitionSource::Assigned && self.control.handle.is_member();
-        if is_leaving || ![PartitionSource::None, source].contains(&self.source) {
+        let has_other_source = self.source != PartitionSource::None && self.source != source;
+        if is_leaving || has_other_source {
             return Err(refused(
                 "topic names, a pattern and assigned partitions are mutually exclusive: call \
                  `unsubscribe` first",
             ));
         }
+
         self.source = source;
         Ok(())
     }
@@ -276,6 +284,7 @@ impl GroupConsumer {
             self.unsubscribe().await?;
         }
         self.check_source()?;
+
         let _poll = PollGuard::new(&self.control, None);
         loop {
             self.callbacks.check(&self.control).await?;
@@ -284,7 +293,7 @@ impl GroupConsumer {
                 Some(GroupEvent::Fetched(fetched)) => return fetched.map(Some),
                 Some(GroupEvent::Failed(error)) => return Err(error),
                 Some(GroupEvent::Rebalance(event)) => {
-                    self.callbacks.run(&self.control, &event).await
+                    self.callbacks.run(&self.control, &event).await;
                 }
                 None => return self.control.ended(),
             }
@@ -457,16 +466,20 @@ impl GroupConsumer {
         let client = self.control.handle.consumer().client().clone();
         let left = client.until(now + release_timeout, self.unsubscribe()).await;
         let wait_reason = self.control.handle.leave_wait_reason();
+
         self.control.handle.close(now + timeout);
         self.driver.ended().await;
-        left.unwrap_or_else(|| {
-            let text = format!(
-                "close timed out after {} ms waiting for {wait_reason}",
-                release_timeout.as_millis()
-            );
-            let of_listener = self.control.handle.take_callback_error();
-            Err(of_listener.unwrap_or_else(|| Error::new(ErrorKind::Timeout, text)))
-        })
+
+        if let Some(result) = left {
+            return result;
+        }
+
+        let text = format!(
+            "close timed out after {} ms waiting for {wait_reason}",
+            release_timeout.as_millis()
+        );
+        let listener_error = self.control.handle.take_callback_error();
+        Err(listener_error.unwrap_or_else(|| Error::new(ErrorKind::Timeout, text)))
     }
 }
 
@@ -504,11 +517,12 @@ impl Pattern {
     /// The expression is invalid.
     pub fn new(regex: &str) -> Result<Self> {
         // The expression must be valid alone, too: `a)(b` would be valid in the parentheses.
-        let whole = Regex::new(regex).and_then(|_| Regex::new(&format!("^(?:{regex})$"))).map_err(
-            |error| {
-                Error::new(ErrorKind::Refused, format!("invalid topic pattern `{regex}`: {error}"))
-            },
-        )?;
+        let invalid = |error| {
+            Error::new(ErrorKind::Refused, format!("invalid topic pattern `{regex}`: {error}"))
+        };
+        Regex::new(regex).map_err(invalid)?;
+
+        let whole = Regex::new(&format!("^(?:{regex})$")).map_err(invalid)?;
         Ok(Self(TopicSelection::Matching(Arc::new(move |topic| whole.is_match(topic)))))
     }
 

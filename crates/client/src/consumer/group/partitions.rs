@@ -69,6 +69,7 @@ impl Partitions {
             return Err(Error::new(ErrorKind::Config, text));
         }
         self.consumer.check_source()?;
+
         let control = &self.consumer.control;
         let _poll = PollGuard::new(control, None);
         match control.unless_refused(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
@@ -143,6 +144,7 @@ impl PartitionReader {
     /// The partition cannot be read. Drop this reader; [`Partitions::next`] then returns a new one.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         self.control.clock.process.check()?;
+
         let handle = &self.control.handle;
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
         let fetched =
@@ -173,8 +175,10 @@ impl PartitionReader {
         let control = self.control.clone();
         let partition = self.partition.clone();
         let is_dropped = Arc::clone(&self.is_dropped);
+
         async move {
             while !control.clock.process.is_forked() {
+                // Listen before the check, or a change between the two would be missed.
                 let changed = control.handle.listen_to_reader_rights();
                 if is_awaited(control.handle.reader_right(&partition))
                     || is_dropped.load(Ordering::Acquire)

@@ -155,8 +155,11 @@ impl<L: RebalanceListener> AnyListener for L {
     }
 }
 
-/// The event of a callback, and whether the callback has succeeded.
-type CallbackOutcome = (RebalanceEvent, bool);
+/// How a callback has ended.
+struct CallbackOutcome {
+    event: RebalanceEvent,
+    has_succeeded: bool,
+}
 
 /// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll
 /// (behaviour consumer_92).
@@ -200,6 +203,7 @@ impl CallbackRunner {
                 if let Poll::Ready(outcome) = callback.as_mut().poll(cx) {
                     return Poll::Ready(Some(outcome));
                 }
+
                 let Some(runtime) = self.usable_runtime() else {
                     self.running = Some(RunningCallback::InPoll(Mutex::new(callback)));
                     return Poll::Pending;
@@ -229,7 +233,11 @@ impl CallbackRunner {
 
     fn usable_runtime(&self) -> Option<Handle> {
         let runtime = Handle::try_current().ok()?;
-        (!self.is_blocking && self.ended_runtime != Some(runtime.id())).then_some(runtime)
+        let has_ended = self.ended_runtime == Some(runtime.id());
+        if self.is_blocking || has_ended {
+            return None;
+        }
+        Some(runtime)
     }
 }
 
@@ -270,7 +278,8 @@ async fn call(
         RebalanceEvent::Revoked(_) => SensorId::RevokedCallback,
         RebalanceEvent::Lost(_) => SensorId::LostCallback,
     });
-    let Some(listener) = listener else { return (event, true) };
+    let Some(listener) = listener else { return CallbackOutcome { event, has_succeeded: true } };
+
     let own_control = GroupControl {
         handle: control.handle.begin_callback(control.clock.now()),
         ..control.clone()
@@ -282,10 +291,11 @@ async fn call(
         tokio::task::unconstrained(listener.lock()).await.handle(&own_control, &event).await
     };
     let result = CALLBACK_HANDLE.scope(own_control.handle.clone(), callback).await;
+
     let has_succeeded = result.is_ok();
     guard.result = Some(result);
     drop(guard);
-    (event, has_succeeded)
+    CallbackOutcome { event, has_succeeded }
 }
 
 /// Runs the listener, and returns its first error when the rebalance is over.
@@ -321,12 +331,15 @@ impl Callbacks {
     /// Waits for the running callback, which may have been started by a dropped poll.
     async fn finish(&mut self, control: &GroupControl) {
         let finished = poll_fn(|cx| self.runner.poll_outcome(&control.clock.machine, cx)).await;
-        let Some((event, has_succeeded)) = finished else { return };
+        let Some(CallbackOutcome { event, has_succeeded }) = finished else { return };
+
         control.handle.complete_rebalance_event(&event, has_succeeded);
         if !has_succeeded {
             self.error_due_at
                 .get_or_insert(control.clock.now() + control.handle.config().consumer.api_timeout);
         }
+
+        // The assignment is the last event of a rebalance, so an error need not wait any longer.
         if let (Some(due_at), RebalanceEvent::Assigned(_)) = (&mut self.error_due_at, event) {
             *due_at = Instant::ORIGIN;
         }
@@ -336,6 +349,7 @@ impl Callbacks {
     /// and returns the error.
     pub(super) async fn check(&mut self, control: &GroupControl) -> Result<()> {
         self.finish(control).await;
+
         while let Some(until) = self.error_due_at
             && control.clock.now() < until
         {
@@ -346,6 +360,7 @@ impl Callbacks {
             };
             self.run(control, &event).await;
         }
+
         if self.error_due_at.take().is_some()
             && let Some(error) = control.handle.take_callback_error()
         {

@@ -75,6 +75,7 @@ impl Stream for GroupStream<'_> {
             if let Some(record) = self.records.next() {
                 return Poll::Ready(Some(record));
             }
+
             let mut pending = match std::mem::replace(&mut self.state, StreamState::Ended) {
                 StreamState::Polling(pending) => pending,
                 StreamState::Reading(consumer) => Box::pin(async move {
@@ -83,11 +84,13 @@ impl Stream for GroupStream<'_> {
                 }),
                 StreamState::Ended => return Poll::Ready(None),
             };
+
             let Poll::Ready((consumer, polled)) = pending.as_mut().poll(cx) else {
                 self.state = StreamState::Polling(pending);
                 self.handle.note_waiting_stream(cx);
                 return Poll::Pending;
             };
+
             let Some(records) = polled.transpose() else { return Poll::Ready(None) };
             self.state = StreamState::Reading(consumer);
             self.records.set(records?);

@@ -102,6 +102,7 @@ impl ShareConsumer {
     /// A name is empty. The subscription does not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         self.control.clock.process.check()?;
+
         let names: BTreeSet<Arc<str>> =
             topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.iter().any(|name| name.trim().is_empty()) {
@@ -110,6 +111,7 @@ impl ShareConsumer {
                 "cannot subscribe: the name of a topic is empty",
             ));
         }
+
         self.control.handle.subscribe(names);
         Ok(())
     }
@@ -141,9 +143,11 @@ impl ShareConsumer {
         let ShareControl { handle, clock } = &*self.control;
         let metadata = handle.client().metadata();
         let mut authentication = AuthenticationWatch::new(metadata);
+
         self.control.meter().begin_poll();
         let _poll = RunningPoll(&self.control);
         handle.begin_poll(clock.now())?;
+
         let polled = poll_fn(|cx| match handle.poll_records(cx, clock.now()) {
             Poll::Ready(outcome) => Poll::Ready(outcome.transpose()),
             Poll::Pending => {
@@ -152,12 +156,14 @@ impl ShareConsumer {
         });
         let Some(records) = polled.await? else {
             let view = metadata.view();
-            let fatal = view.fatal.clone().map(MetadataError::Fatal);
-            return fatal.map_or(Ok(None), |fatal| Err(Error::of_metadata(&fatal, &view)));
+            return match view.fatal.clone() {
+                Some(reason) => Err(Error::of_metadata(&MetadataError::Fatal(reason), &view)),
+                None => Ok(None),
+            };
         };
-        Ok(Some(
-            records.into_iter().map(|record| ShareRecord::new(record, &self.control)).collect(),
-        ))
+
+        let records = records.into_iter().map(|record| ShareRecord::new(record, &self.control));
+        Ok(Some(records.collect()))
     }
 
     /// Sends the acknowledgements like [`poll`](Self::poll), and waits until the brokers have
@@ -182,12 +188,10 @@ impl ShareConsumer {
     ) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
         if let Err(error) = self.control.clock.process.check() {
             // The partitions are behind a lock that the child of a `fork` must not take.
-            return [(
-                TopicPartition::new("", -1),
-                Err(AcknowledgementFailure { error, offsets: Vec::new() }),
-            )]
-            .into();
+            let failure = AcknowledgementFailure { error, offsets: Vec::new() };
+            return [(TopicPartition::new("", -1), Err(failure))].into();
         }
+
         self.control.handle.begin_commit();
         self.acknowledgement_results().await
     }
@@ -287,6 +291,7 @@ impl ConsumerBuilder {
             |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
         let mut settings = self.settings.map(of_group);
         self.group_settings.apply_to(&mut settings);
+
         if settings.config.group_id != id {
             settings.refuse_second_group_id();
         }
@@ -326,12 +331,15 @@ impl ShareConsumerBuilder {
     pub fn build(self) -> Result<ShareConsumer> {
         let (config, channels) = self.settings.finish()?;
         config.validate()?;
+
         let clock = Arc::new(Clock::new());
         let (engine, handle) = ShareEngine::new(&config, clock.machine.random_seed(), clock.now());
+
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.consumer.max_response_size();
         let driver =
             driver::spawn("milena-share", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+
         Ok(ShareConsumer { control: Arc::new(ShareControl { handle, clock }), driver })
     }
 }

@@ -42,6 +42,7 @@ impl ShareRecord {
             headers: content.headers,
             origin: RecordOrigin::default(),
         };
+
         Self {
             delivery_count: locked.delivery_count,
             record,

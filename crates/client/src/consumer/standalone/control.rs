@@ -1,4 +1,5 @@
-//! [`ConsumerControl`]: pause, seek and close from other tasks, and the lookups of partitions and offsets.
+//! [`ConsumerControl`]: pause, seek and close from other tasks, and the lookups of partitions and
+//! offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -112,29 +113,32 @@ fn assigned(partition: &TopicPartition, is_assigned: bool) -> Result<()> {
 impl ConsumerControl {
     pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
         self.clock.process.check()?;
+
         let clock = &self.clock;
         let metadata = self.handle.metadata();
         let deadline = clock.now() + self.timeout;
         let mut wait = MetadataWait::new(topic, None, deadline);
-        let known = metadata.view().version;
+        let version_before_call = metadata.view().version;
+
         loop {
             let changed = metadata.listen();
             let outcome = wait.poll(metadata, clock.now());
             let view = metadata.view_full();
             if let Poll::Ready(outcome) = outcome {
                 outcome.map_err(|error| Error::of_metadata(&error, &view))?;
-                return Ok(view
-                    .cluster
-                    .topic(topic)
-                    .map_or_else(Vec::new, |topic| topic.partitions.clone()));
+                let partitions = view.cluster.topic(topic).map(|topic| topic.partitions.clone());
+                return Ok(partitions.unwrap_or_default());
             }
+
             // Like Kafka's consumer, this one does not wait for a topic that does not exist. But a
             // response from before this call may be outdated.
-            let error = view.topic_errors.get(topic).filter(|_| view.version > known);
-            if let Some(&code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = error {
+            let is_fresh = view.version > version_before_call;
+            let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            if is_fresh && view.topic_errors.get(topic) == Some(&code) {
                 let topic = topic.into();
                 return Err(Error::of_metadata(&MetadataError::Topic { topic, code }, &view));
             }
+
             let _ = self.handle.client().until(deadline, changed).await;
         }
     }
@@ -152,9 +156,9 @@ impl ConsumerControl {
                 "partition leaders do not store committed offsets: call `GroupControl::committed`",
             ));
         }
-        let found = self
-            .wait_for(self.handle.find_offsets(starts, self.clock.now() + self.timeout))
-            .await?;
+
+        let pending = self.handle.find_offsets(starts, self.clock.now() + self.timeout);
+        let found = self.wait_for(pending).await?;
         Ok(found.into_iter().map(|(partition, found)| (partition, found.offset)).collect())
     }
 
@@ -167,6 +171,7 @@ impl ConsumerControl {
         if let Some((partition, millis)) = times.iter().find(|(_, millis)| **millis < 0) {
             return Err(Error::misuse(partition, &format!("the timestamp {millis} is negative")));
         }
+
         self.wait_for(self.handle.find_times(times, self.clock.now() + self.timeout)).await
     }
 

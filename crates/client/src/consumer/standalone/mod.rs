@@ -87,7 +87,10 @@ impl Consumer {
     ) -> Result<()> {
         self.control.clock.process.check()?;
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
-        starts.iter().try_for_each(|(partition, start)| check_start(partition, *start, false))?;
+        for (partition, start) in &starts {
+            check_start(partition, *start, false)?;
+        }
+
         self.control.handle.assign(starts);
         Ok(())
     }
@@ -119,10 +122,12 @@ impl Consumer {
         if !std::mem::replace(&mut self.is_polling, true) {
             self.control.meter().begin_poll();
         }
+
         let Poll::Ready(next) = self.control.handle.poll_next(cx) else {
             let failure = ready!(self.authentication.poll_failure(cx));
             return Poll::Ready(Err(Error::from(failure)));
         };
+
         self.end_poll();
         Poll::Ready(match next {
             Some(fetched) => fetched.map(ConsumerRecords::new).map(Some),
@@ -145,6 +150,7 @@ impl Consumer {
         if view.closed {
             return Ok(None);
         }
+
         let text =
             "the consumer has no partition to read: assign some, or seek in those that have failed";
         Err(Error::new(ErrorKind::Refused, text))
@@ -236,6 +242,9 @@ impl Consumer {
     ) -> Result<Option<ConsumerRecord>> {
         let first = self.offsets_for([(partition.clone(), StartAt::Beginning)]).await?[partition];
         let mut end = self.offsets_for([(partition.clone(), StartAt::End)]).await?[partition];
+
+        // Read backwards in growing windows, because the end of the log may hold only transaction
+        // markers and aborted records.
         let mut last = None;
         let mut window = 2_i64;
         self.assign([])?;
@@ -247,10 +256,13 @@ impl Consumer {
             {
                 last = records.iter().try_fold(last, |_, record| record.map(Some))?;
             }
+
             end = from;
             window = window.saturating_mul(8);
         }
-        self.assign([]).map(|()| last)
+
+        self.assign([])?;
+        Ok(last)
     }
 
     /// Polls for records that the log had before `end`. It may have lost them since, so the wait
@@ -392,9 +404,11 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
         self.group_settings.apply_to(&mut self.settings);
         let (config, channels) = self.settings.finish()?;
         config.client.validate()?;
+
         let clock = Arc::new(Clock::new());
         let (engine, handle) =
             ConsumerEngine::new(&config, clock.wall(), clock.machine.random_seed(), clock.now());
+
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.max_response_size();
         let driver = driver::spawn(
@@ -405,6 +419,7 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
             channels,
             max_frame,
         )?;
+
         let authentication = AuthenticationWatch::new(handle.metadata());
         let control = ConsumerControl { handle, clock, timeout: config.api_timeout };
         Ok(Consumer { control, driver, authentication, is_polling: false }.into())

@@ -48,6 +48,7 @@ impl Stream for ConsumerStream<'_> {
             if let Some(record) = self.records.next() {
                 return Poll::Ready(Some(record));
             }
+
             match ready!(self.consumer.poll_records(cx)) {
                 Ok(Some(records)) => self.records.set(records),
                 Ok(None) => return Poll::Ready(None),
@@ -84,6 +85,7 @@ impl StreamedRecords {
         if self.process.is_forked() {
             return None;
         }
+
         let (records, cursor) = self.current.as_mut()?;
         let next = cursor.next(records);
         let next_offset = match &next {
@@ -91,6 +93,7 @@ impl StreamedRecords {
             Some(Err(_)) => return next,
             None => records.next_offset,
         };
+
         if records.origin.advance_stream(next_offset) && next.is_some() {
             return next;
         }
