@@ -1,4 +1,5 @@
-//! [`BrokerDetails`]: what only one broker knows, as plain data. An error is the reason why a fact is unknown.
+//! [`BrokerDetails`]: what only one broker knows, as plain data. An error is the reason why a fact
+//! is unknown.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -18,6 +19,7 @@ pub(super) type PartitionName = (String, i32);
 /// Returns the partition of an internal topic whose leader coordinates a group or a transactional
 /// id. Kafka: `partitionFor`.
 pub(super) fn coordinator_partition(id: &str, partitions: usize) -> Option<i32> {
+    // This is Java's `String.hashCode`. Kafka's `Utils.abs` turns `i32::MIN` into 0.
     let hash =
         id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
     hash.checked_abs().unwrap_or(0).checked_rem(i32::try_from(partitions).ok()?)

@@ -18,7 +18,7 @@ use milena_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, DescribeProducersRequest,
     DescribeTransactionsRequest, JoinGroupRequest, JoinGroupRequestProtocol, ListGroupsRequest,
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, ListTransactionsRequest,
-    OffsetFetchRequest, OffsetFetchRequestTopic,
+    OffsetFetchRequest, OffsetFetchRequestTopic, ProducerState,
 };
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
@@ -77,10 +77,12 @@ pub(super) async fn broker_details<C: Connector>(
     for group in &setup.groups {
         groups.push(group_details(probe, group, view, setup).await);
     }
+
     let transaction = match setup.transactional_id() {
         Some(id) => Some(transaction_status(probe, id).await.unwrap_or_else(Coordination::Unknown)),
         None => None,
     };
+
     let logs = logs(probe, &led_partitions(id, view, setup), setup).await;
     // Without these, the age of a transaction is estimated from its last record.
     let ongoing = ongoing_transactions(probe).await.unwrap_or_default();
@@ -118,13 +120,11 @@ async fn broker_settings<C: Connector>(
     let request = describe_settings(BROKER_RESOURCE, [id.to_string()], &BROKER_SETTINGS);
     let result = only(ask(probe, request).await?.results)?;
     match result.error_code {
-        ErrorCode::NONE => Ok(BrokerSettings(
-            result
-                .configs
-                .into_iter()
-                .filter_map(|entry| Some((entry.name, entry.value?)))
-                .collect(),
-        )),
+        ErrorCode::NONE => {
+            let values =
+                result.configs.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
+            Ok(BrokerSettings(values.collect()))
+        }
         ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
             Err("it needs the DescribeConfigs permission on the cluster".to_owned())
         }
@@ -140,11 +140,12 @@ async fn group_details<C: Connector>(
 ) -> GroupDetails {
     let mut coordination =
         describe_group(probe, id, setup).await.unwrap_or_else(Coordination::Unknown);
+
     let mut trial_join = None;
     let mut has_consumer_protocol = None;
     match (setup.clients.member.protocol, &coordination) {
         (GroupProtocol::Consumer, _) => {
-            has_consumer_protocol = supports_consumer_protocol(probe, id).await
+            has_consumer_protocol = supports_consumer_protocol(probe, id).await;
         }
         // A JoinGroup can convert an empty group of another kind, so those get none.
         (
@@ -157,6 +158,7 @@ async fn group_details<C: Connector>(
         ) => trial_join = try_to_join(probe, id, setup).await,
         (GroupProtocol::Classic, _) => {}
     }
+
     if let Coordination::Coordinator(group) = &mut coordination {
         group.offsets = committed_offsets(probe, id, view, setup).await;
     }
@@ -179,12 +181,14 @@ async fn describe_group<C: Connector>(
             offsets: Ok(BTreeMap::new()),
         }))
     };
+
     let request = DescribeGroupsRequest { groups: vec![id.to_owned()], ..Default::default() };
     let group = only(ask(probe, Versioned::new(request)).await?.groups)?;
     match group.error_code {
         ErrorCode::NONE if group.group_state != "Dead" => {
-            let twin = group.members.iter().find(|member| is_own(&member.group_instance_id));
-            let host = twin.map(|member| member.client_host.clone());
+            let same_instance =
+                group.members.iter().find(|member| is_own(&member.group_instance_id));
+            let host = same_instance.map(|member| member.client_host.clone());
             let kind = GroupKind::Classic {
                 protocol_type: group.protocol_type,
                 assignor: group.protocol_data,
@@ -194,28 +198,29 @@ async fn describe_group<C: Connector>(
         ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => {}
         code => return Ok(coordination(code)),
     }
+
     if probe.supports(ApiKey::ConsumerGroupDescribe, 0) {
         let group = only(ask(probe, describe_consumer_group(id)).await?.groups)?;
         match group.error_code {
             ErrorCode::NONE => {
-                let twin = group.members.iter().find(|member| is_own(&member.instance_id));
+                let same_instance = group.members.iter().find(|member| is_own(&member.instance_id));
                 let members = group.members.len();
-                return match twin {
+                return match same_instance {
                     // The client takes the place of that member.
-                    Some(twin) if twin.member_epoch == LEFT_STATIC_MEMBER_EPOCH => {
+                    Some(member) if member.member_epoch == LEFT_STATIC_MEMBER_EPOCH => {
                         found(GroupKind::Consumer, members - 1, None)
                     }
-                    twin => found(
-                        GroupKind::Consumer,
-                        members,
-                        twin.map(|twin| twin.client_host.clone()),
-                    ),
+                    Some(member) => {
+                        found(GroupKind::Consumer, members, Some(member.client_host.clone()))
+                    }
+                    None => found(GroupKind::Consumer, members, None),
                 };
             }
             ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION => {}
             code => return Ok(coordination(code)),
         }
     }
+
     if probe.supports(ApiKey::ListGroups, LIST_GROUPS_WITH_TYPES) {
         let types_filter = vec!["share".to_owned(), "streams".to_owned()];
         let request = Versioned::new(ListGroupsRequest { types_filter, ..Default::default() });
@@ -223,16 +228,16 @@ async fn describe_group<C: Connector>(
         if !response.error_code.is_ok() {
             return Err(unexpected(response.error_code));
         }
+
         if let Some(group) = response.groups.iter().find(|group| group.group_id == id) {
             let is_share = group.group_type.eq_ignore_ascii_case("share");
+            let kind = if is_share { GroupKind::Share } else { GroupKind::Streams };
+            // The list does not show the number of members, only whether there are any.
             let members = usize::from(group.group_state != "Empty");
-            return found(
-                if is_share { GroupKind::Share } else { GroupKind::Streams },
-                members,
-                None,
-            );
+            return found(kind, members, None);
         }
     }
+
     found(GroupKind::Absent, 0, None)
 }
 
@@ -249,8 +254,10 @@ async fn supports_consumer_protocol<C: Connector>(probe: &mut Probe<C>, id: &str
     if !probe.supports(ApiKey::ConsumerGroupHeartbeat, 0)
         || !probe.supports(ApiKey::ConsumerGroupDescribe, 0)
     {
-        return (!probe.has_ended()).then_some(false);
+        // After the connection has ended, it is unknown what the broker supports.
+        return if probe.has_ended() { None } else { Some(false) };
     }
+
     let response = ask(probe, describe_consumer_group(id)).await.ok()?;
     Some(response.groups.first()?.error_code != ErrorCode::UNSUPPORTED_VERSION)
 }
@@ -273,6 +280,7 @@ async fn try_to_join<C: Connector>(
         name: assignor.name().to_owned(),
         metadata: Bytes::new(),
     });
+
     let request = JoinGroupRequest {
         group_id: id.to_owned(),
         session_timeout_ms: millis(member.session_timeout),
@@ -283,7 +291,10 @@ async fn try_to_join<C: Connector>(
         protocols: protocols.collect(),
         reason: None,
     };
-    Some(ask(probe, Versioned::new(request).at_least(JOIN_WITH_INSTANCE_ID)).await.ok()?.error_code)
+
+    let response =
+        ask(probe, Versioned::new(request).at_least(JOIN_WITH_INSTANCE_ID)).await.ok()?;
+    Some(response.error_code)
 }
 
 async fn committed_offsets<C: Connector>(
@@ -302,6 +313,7 @@ async fn committed_offsets<C: Connector>(
         require_stable: probe.supports(ApiKey::OffsetFetch, OFFSET_FETCH_WITH_STABLE),
         ..Default::default()
     };
+
     let request = Versioned::new(request)
         .at_least(OFFSET_FETCH_WITH_GROUP_ERROR)
         .at_most(OFFSET_FETCH_WITH_STABLE);
@@ -309,6 +321,7 @@ async fn committed_offsets<C: Connector>(
     if !response.error_code.is_ok() {
         return Err(unexpected(response.error_code));
     }
+
     let mut offsets = BTreeMap::new();
     for topic in response.topics {
         for partition in topic.partitions {
@@ -353,12 +366,14 @@ async fn ongoing_transactions<C: Connector>(
     if listed.is_empty() {
         return Ok(BTreeMap::new());
     }
+
     let ids = listed.into_iter().take(TRANSACTIONS_MAX).map(|state| state.transactional_id);
     let request = Versioned::new(DescribeTransactionsRequest { transactional_ids: ids.collect() });
+
     let mut ongoing = BTreeMap::new();
     for state in ask(probe, request).await?.transaction_states {
-        if let (ErrorCode::NONE, Ok(millis)) =
-            (state.error_code, state.transaction_start_time_ms.try_into())
+        if state.error_code == ErrorCode::NONE
+            && let Ok(millis) = state.transaction_start_time_ms.try_into()
         {
             let transactional_id = state.transactional_id;
             let started_at = Duration::from_millis(millis);
@@ -379,6 +394,7 @@ fn led_partitions(id: NodeId, view: &BrokerView, setup: &Setup) -> Partitions {
             name == OFFSETS_TOPIC
                 && setup.groups.iter().any(|group| partition_of(group) == Some(index))
         };
+
         for (index, partition) in &topic.partitions {
             let is_used = (setup.uses_topic(name) && name != OFFSETS_TOPIC) || has_group(*index);
             if is_used && partition.leader == Some(id) {
@@ -386,6 +402,7 @@ fn led_partitions(id: NodeId, view: &BrokerView, setup: &Setup) -> Partitions {
             }
         }
     }
+
     led
 }
 
@@ -398,11 +415,12 @@ async fn logs<C: Connector>(
     // while producers append records.
     let ends = list_offsets(probe, partitions, LATEST_TIMESTAMP, READ_UNCOMMITTED).await?;
     let stable_ends = list_offsets(probe, partitions, LATEST_TIMESTAMP, READ_COMMITTED).await?;
-    let starts = if !setup.groups.is_empty() {
-        list_offsets(probe, partitions, EARLIEST_TIMESTAMP, READ_UNCOMMITTED).await?
-    } else {
+    let starts = if setup.groups.is_empty() {
         BTreeMap::new()
+    } else {
+        list_offsets(probe, partitions, EARLIEST_TIMESTAMP, READ_UNCOMMITTED).await?
     };
+
     let mut logs = BTreeMap::new();
     let mut blocked = Partitions::new();
     for (name, end) in ends {
@@ -410,7 +428,8 @@ async fn logs<C: Connector>(
             let open_transaction = match stable_ends.get(&name) {
                 Some(Ok(stable_end)) if *stable_end >= high_watermark => Ok(None),
                 _ => {
-                    blocked.entry(name.0.clone()).or_default().insert(name.1);
+                    let (topic, index) = &name;
+                    blocked.entry(topic.clone()).or_default().insert(*index);
                     Err("the leader has not described its producers".to_owned())
                 }
             };
@@ -419,6 +438,7 @@ async fn logs<C: Connector>(
         });
         logs.insert(name, log);
     }
+
     // After an error, the blocked partitions keep the reason above.
     for (name, transaction) in oldest_transactions(probe, blocked).await.unwrap_or_default() {
         if let Some(Ok(log)) = logs.get_mut(&name) {
@@ -438,6 +458,7 @@ async fn list_offsets<C: Connector>(
     if partitions.is_empty() {
         return Ok(offsets);
     }
+
     let partition = |index: &i32| ListOffsetsPartition {
         partition_index: *index,
         current_leader_epoch: -1,
@@ -453,9 +474,9 @@ async fn list_offsets<C: Connector>(
         topics: topics.collect(),
         ..Default::default()
     };
-    for topic in
-        ask(probe, Versioned::new(request).at_least(LIST_OFFSETS_WITH_ISOLATION)).await?.topics
-    {
+    let request = Versioned::new(request).at_least(LIST_OFFSETS_WITH_ISOLATION);
+
+    for topic in ask(probe, request).await?.topics {
         for partition in topic.partitions {
             let offset = if partition.error_code.is_ok() {
                 Ok(partition.offset)
@@ -465,6 +486,7 @@ async fn list_offsets<C: Connector>(
             offsets.insert((topic.name.clone(), partition.partition_index), offset);
         }
     }
+
     Ok(offsets)
 }
 
@@ -476,28 +498,16 @@ async fn oldest_transactions<C: Connector>(
     if partitions.is_empty() {
         return Ok(oldest);
     }
+
     let topics = partitions
         .into_iter()
         .map(|(name, indexes)| TopicRequest { name, partition_indexes: Vec::from_iter(indexes) });
     let request = Versioned::new(DescribeProducersRequest { topics: topics.collect() });
+
     for topic in ask(probe, request).await?.topics {
         for partition in topic.partitions {
-            let open = partition
-                .active_producers
-                .iter()
-                .filter(|state| state.current_txn_start_offset >= 0);
-            let first = open.min_by_key(|state| state.current_txn_start_offset).map(|state| {
-                OpenTransaction {
-                    producer_id: state.producer_id,
-                    first_offset: state.current_txn_start_offset,
-                    last_timestamp: state
-                        .last_timestamp
-                        .try_into()
-                        .map_or(Duration::MAX, Duration::from_millis),
-                }
-            });
             let transaction = match partition.error_code {
-                ErrorCode::NONE => Ok(first),
+                ErrorCode::NONE => Ok(oldest_transaction(&partition.active_producers)),
                 ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
                     Err("it needs the Read permission on the topic".to_owned())
                 }
@@ -506,5 +516,20 @@ async fn oldest_transactions<C: Connector>(
             oldest.insert((topic.name.clone(), partition.partition_index), transaction);
         }
     }
+
     Ok(oldest)
+}
+
+fn oldest_transaction(producers: &[ProducerState]) -> Option<OpenTransaction> {
+    let open = producers.iter().filter(|state| state.current_txn_start_offset >= 0);
+    let oldest = open.min_by_key(|state| state.current_txn_start_offset)?;
+
+    Some(OpenTransaction {
+        producer_id: oldest.producer_id,
+        first_offset: oldest.current_txn_start_offset,
+        last_timestamp: oldest
+            .last_timestamp
+            .try_into()
+            .map_or(Duration::MAX, Duration::from_millis),
+    })
 }

@@ -63,6 +63,7 @@ pub(super) fn listing(
         let separator = if text.is_empty() { "" } else { separator };
         _ = write!(text, "{separator}{:.2000}", item.as_ref());
     }
+
     if more > 0 {
         _ = write!(text, "{separator}and {more} more");
     }
@@ -80,25 +81,43 @@ pub(super) fn findings<'a>(
 ) -> Vec<Finding> {
     let mut groups: BTreeMap<_, Vec<&Symptom>> = BTreeMap::new();
     for symptom in symptoms {
-        let group = groups
-            .entry((symptom.severity, symptom.code, &symptom.scope, symptom.tunnel))
-            .or_default();
-        if group.last().is_none_or(|last| last.item != symptom.item) {
+        let key = FindingKey {
+            severity: symptom.severity,
+            code: symptom.code,
+            scope: &symptom.scope,
+            tunnel: symptom.tunnel,
+        };
+        let group = groups.entry(key).or_default();
+        let is_repeated = group.last().is_some_and(|last| last.item == symptom.item);
+        if !is_repeated {
             group.push(symptom);
         }
     }
-    let finding =
-        |((severity, code, scope, tunnel), symptoms): ((_, _, &Scope, _), Vec<&Symptom>)| Finding {
-            severity,
-            code,
-            summary: format!("{}: {}", headline(code, scope, symptoms.len()), items(&symptoms)),
-            effect: effect(code, severity, scope, can_start).to_owned(),
-            remedy: match tunnel {
-                Some(tunnel) => remedy_behind_tunnel(code, scope, tunnel),
-                None => remedy(code, scope) + &suggest_tunnel(code, scope, &symptoms),
-            },
-        };
-    groups.into_iter().map(finding).collect()
+
+    groups.into_iter().map(|(key, symptoms)| finding(key, &symptoms, can_start)).collect()
+}
+
+/// What the symptoms of one finding have in common. The order of the fields sorts the findings.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FindingKey<'a> {
+    severity: Severity,
+    code: FindingCode,
+    scope: &'a Scope,
+    tunnel: Option<Tunnel>,
+}
+
+fn finding(key: FindingKey<'_>, symptoms: &[&Symptom], can_start: bool) -> Finding {
+    let FindingKey { severity, code, scope, tunnel } = key;
+    Finding {
+        severity,
+        code,
+        summary: format!("{}: {}", headline(code, scope, symptoms.len()), items(symptoms)),
+        effect: effect(code, severity, scope, can_start).to_owned(),
+        remedy: match tunnel {
+            Some(tunnel) => remedy_behind_tunnel(code, scope, tunnel),
+            None => remedy(code, scope) + &suggest_tunnel(code, scope, symptoms),
+        },
+    }
 }
 
 /// Items with the same detail are listed together.
@@ -107,6 +126,7 @@ fn items(symptoms: &[&Symptom]) -> String {
     for symptom in symptoms {
         by_detail.entry(&symptom.detail).or_default().push(&symptom.item);
     }
+
     let lists = by_detail.into_iter().map(|(detail, items)| {
         let items = listing(items.iter(), ", ");
         if detail.is_empty() { items } else { format!("{items}: {detail}") }
@@ -126,6 +146,7 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
         format!("{count} {role} addresses")
     };
     let partitions = counted(count, "partition");
+
     match code {
         FindingCode::NameNotResolved => format!("cannot resolve {addresses}"),
         FindingCode::ConnectionRefused => format!("cannot connect to {addresses}"),
@@ -358,11 +379,12 @@ fn suggest_tunnel(code: FindingCode, scope: &Scope, symptoms: &[&Symptom]) -> St
 
     // Behind a tunnel, the name of a bootstrap server does not resolve either.
     let is_advertised = *scope != Scope::Bootstrap;
-    if !(code == NameNotResolved
-        || (is_advertised && matches!(code, ConnectionRefused | HostUnresponsive)))
-    {
+    let is_unreachable = matches!(code, ConnectionRefused | HostUnresponsive);
+    let may_need_tunnel = code == NameNotResolved || (is_advertised && is_unreachable);
+    if !may_need_tunnel {
         return String::new();
     }
+
     // An item begins with the address, and a host with several IP addresses has several items.
     let addresses =
         BTreeSet::from_iter(symptoms.iter().filter_map(|symptom| symptom.item.split(' ').next()));
@@ -384,6 +406,7 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
              from this machine."
         ),
     };
+
     let text = match code {
         Code::NameNotResolved => return or_address("Make the name known to this machine's DNS"),
         Code::ConnectionRefused => {

@@ -59,6 +59,7 @@ impl<N: Connector + Clone> Gatherer<N> {
         let mut bootstrap_clusters = BTreeSet::new();
         let mut connections = 0;
         let (sender, mut views): (ViewSender, _) = mpsc::unbounded_channel();
+
         loop {
             for (address, id) in new.drain(..) {
                 if !known.contains_key(&address) && !round.has_visit(&address, None) {
@@ -70,6 +71,7 @@ impl<N: Connector + Clone> Gatherer<N> {
                 }
                 known.entry(address).or_default().extend(id);
             }
+
             let progress = tokio::select! {
                 biased;
                 Some((address, view)) = views.recv() => {
@@ -79,12 +81,14 @@ impl<N: Connector + Clone> Gatherer<N> {
                     // An advertised address may lead to another cluster. The brokers of that one
                     // are not our concern.
                     if bootstrap_clusters.contains(&view.cluster_id) {
-                        new.extend(view.brokers.iter().map(|(id, broker)| (broker.address.clone(), Some(*id))));
+                        let brokers = view.brokers.iter();
+                        new.extend(brokers.map(|(id, broker)| (broker.address.clone(), Some(*id))));
                     }
                     continue;
                 }
                 progress = tasks.join_next() => progress,
             };
+
             match progress {
                 None => return round,
                 Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
@@ -107,16 +111,7 @@ impl<N: Connector + Clone> Gatherer<N> {
                         }
                     }
                 }
-                Some(Ok(Progress::Visited(mut visit))) => {
-                    if let Some(view) = &mut visit.view {
-                        let mut earlier =
-                            round.visits.iter().filter_map(|visit| visit.view.as_ref());
-                        if let Some(same) = earlier.find(|earlier| **earlier == *view) {
-                            *view = Arc::clone(same);
-                        }
-                    }
-                    round.visits.push(*visit);
-                }
+                Some(Ok(Progress::Visited(visit))) => round.add_visit(*visit),
             }
         }
     }
@@ -128,6 +123,7 @@ impl<N: Connector + Clone> Gatherer<N> {
         let machine = Machine::current();
         let lookup =
             self.network.resolve(&machine, HostPort { host: &address.host, port: address.port });
+
         let failure = match timeout_at(self.limits.step_deadline(started_at), lookup).await {
             Err(_) => self.limits.expire(StepKind::Name, started_at).into_failure(),
             Ok(Err(error)) => refused(error.to_string()),
@@ -157,6 +153,7 @@ impl<N: Connector + Clone> Gatherer<N> {
         let transport = (self.network.clone(), self.security.clone());
         let broker = HostPort { host: &visit.address.host, port: visit.address.port };
         let mut probe = Probe::new(&self.config, transport, (broker, target), self.limits);
+
         let view = read_view(&mut probe).await;
         visit.steps.append(&mut probe.steps.done);
         visit.certificates = std::mem::take(&mut probe.certificates);
@@ -166,6 +163,7 @@ impl<N: Connector + Clone> Gatherer<N> {
                 let view = Arc::new(view);
                 // Ignore the error: the round has been dropped.
                 let _ = sender.send((visit.address.clone(), Arc::clone(&view)));
+
                 let here =
                     view.brokers.iter().filter(|(_, broker)| broker.address == visit.address);
                 ids.extend(here.map(|(id, _)| *id));
@@ -174,24 +172,29 @@ impl<N: Connector + Clone> Gatherer<N> {
                         visit.identities.insert(id, is_it);
                     }
                 }
-                if asked
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(view.cluster_id.clone())
-                {
+
+                // Any broker can describe the whole cluster, so only the first visit asks.
+                let cluster_id = view.cluster_id.clone();
+                let is_first =
+                    asked.lock().unwrap_or_else(PoisonError::into_inner).insert(cluster_id);
+                if is_first {
                     visit.details =
                         Some(requests::cluster_details(&mut probe, &view, &self.setup).await);
                 }
+
+                // Ask for a broker's own details only if it is clear which broker this is.
                 ids.retain(|id| visit.identities.get(id) != Some(&false));
                 if let [id] = Vec::from_iter(ids)[..] {
                     visit.broker =
                         Some((id, broker_details(&mut probe, id, &view, &self.setup).await));
                 }
+
                 visit.fastest_response = probe.fastest_response;
                 visit.is_interrupted = probe.has_ended();
                 visit.view = Some(view);
             }
         }
+
         Progress::Visited(Box::new(visit))
     }
 }
@@ -206,5 +209,6 @@ async fn read_view<C: Connector>(probe: &mut Probe<C>) -> Result<BrokerView, Pro
     if response.brokers.is_empty() {
         return Err(probe.reject_metadata("the metadata names no broker: it may still be starting"));
     }
+
     Ok(response.into())
 }

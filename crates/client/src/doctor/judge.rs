@@ -12,7 +12,7 @@ use super::findings::{Symptom, findings, listing};
 use super::observation::{ProbeRound, Setup};
 use super::report::{FindingCode, Report, Severity, SkippedCheck};
 
-fn may_pass(symptom: &Symptom) -> bool {
+fn may_be_transient(symptom: &Symptom) -> bool {
     // Offsets and logs are read at different times, so the offset of a busy group can seem to be
     // outside the log.
     let needs_confirmation =
@@ -21,7 +21,7 @@ fn may_pass(symptom: &Symptom) -> bool {
 }
 
 pub(super) fn needs_second_round(setup: &Setup, first: &ProbeRound) -> bool {
-    Diagnosis::new(setup, first, &AdvertisedAddresses::new()).symptoms.iter().any(may_pass)
+    Diagnosis::new(setup, first, &AdvertisedAddresses::new()).symptoms.iter().any(may_be_transient)
 }
 
 pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRound>) -> Report {
@@ -30,19 +30,23 @@ pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRoun
         round.visits.iter().filter(|visit| visit.is_unfinished() || visit.is_interrupted).count()
     };
     let second = second.filter(|second| unfinished(second) <= unfinished(first));
+
     let first = Diagnosis::new(setup, first, &AdvertisedAddresses::new());
     let second = second.map(|second| Diagnosis::new(setup, second, &first.advertised));
-    let (last, earlier) =
-        second.as_ref().map_or((&first, &[][..]), |second| (second, &first.symptoms[..]));
+    let (last, earlier) = match &second {
+        Some(second) => (second, &first.symptoms[..]),
+        None => (&first, &[][..]),
+    };
     let earlier = BTreeSet::from_iter(earlier.iter().map(|symptom| (symptom.code, &symptom.item)));
+
     let (certain, unconfirmed): (Vec<&Symptom>, Vec<&Symptom>) =
         last.symptoms.iter().partition(|symptom| {
+            let is_confirmed = earlier.contains(&(symptom.code, &symptom.item));
             let is_difference =
                 matches!(symptom.code, FindingCode::StaleMetadata | FindingCode::LeadersDisagree);
-            !may_pass(symptom)
-                || earlier.contains(&(symptom.code, &symptom.item))
-                || (second.is_none() && !is_difference)
+            !may_be_transient(symptom) || is_confirmed || (second.is_none() && !is_difference)
         });
+
     let mut skipped = last.skipped.clone();
     if !unconfirmed.is_empty() {
         let items = unconfirmed.iter().map(|symptom| format!("{}: {}", symptom.code, symptom.item));
@@ -51,6 +55,7 @@ pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRoun
             reason: "they were seen only once: run the doctor again".to_owned(),
         });
     }
+
     Report {
         cluster_id: last.cluster_id.map(str::to_owned),
         brokers: last.brokers.len(),

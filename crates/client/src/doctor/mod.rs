@@ -1,4 +1,5 @@
-//! [`Doctor`]: looks at a cluster as a client on this machine sees it, and says what is wrong. It needs the feature `doctor`.
+//! [`Doctor`]: looks at a cluster as a client on this machine sees it, and says what is wrong. It
+//! needs the feature `doctor`.
 //!
 //! ```no_run
 //! # async fn health(cluster: &milena::ClientConfig) -> milena::Result<bool> {
@@ -153,6 +154,7 @@ impl Doctor {
                     () = sender.closed() => None,
                 }
             });
+
             // Do not wait for the runtime's threads. A thread may hang in the system's DNS resolver
             // for minutes.
             runtime.shutdown_background();
@@ -160,6 +162,7 @@ impl Doctor {
                 drop(sender.send(outcome));
             }
         };
+
         thread::Builder::new()
             .name("milena-doctor".to_owned())
             .spawn(work)
@@ -181,6 +184,7 @@ impl Doctor {
     ) -> Result<Report> {
         let config = clients.producer.client.clone();
         config.validate()?;
+
         let mut groups = Vec::from_iter(self.groups);
         if groups.is_empty() && !clients.member.group_id.is_empty() {
             groups.push(clients.member.group_id.clone());
@@ -192,21 +196,25 @@ impl Doctor {
             started_at: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
             ..Setup::default()
         };
+
         let mut seen = BTreeSet::new();
         let addresses = config.bootstrap.iter().map(|(host, port)| Address::new(host, *port));
         setup.bootstrap.extend(addresses.filter(|address| seen.insert(address.clone())));
+
         if let Some(tls) = &security.tls {
             setup.client_certificates = own_certificates(&*tls.disable_resumption().await);
         }
         if let Some(authenticator) = security.authenticator.clone() {
             tokio::spawn(async move { authenticator.keep_fresh().await });
         }
+
         // Reserve the last tenth of the time for building the report, and for starting and ending
         // the command.
         let tenth = self.timeout / 10;
         let limits = Limits { step_timeout: 4 * tenth, deadline: started_at + 9 * tenth };
         let gatherer = Arc::new(Gatherer { config, network, security, setup, limits });
         let first = gatherer.probe_all(Vec::new()).await;
+
         let mut second = None;
         let pause = PAUSE_MAX.min(2 * tenth);
         if judge::needs_second_round(&gatherer.setup, &first)
@@ -216,6 +224,7 @@ impl Doctor {
             let kept = first.visits.iter().filter(|visit| visit.has_final_failure());
             second = Some(gatherer.probe_all(kept.cloned().collect()).await);
         }
+
         Ok(judge::judge(&gatherer.setup, &first, second.as_ref()))
     }
 }

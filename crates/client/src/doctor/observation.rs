@@ -90,6 +90,17 @@ pub(super) struct ProbeRound {
 }
 
 impl ProbeRound {
+    /// Adds a visit. If an earlier one has returned the same metadata, the two share one copy.
+    pub(super) fn add_visit(&mut self, mut visit: Visit) {
+        if let Some(view) = &mut visit.view {
+            let mut earlier = self.visits.iter().filter_map(|visit| visit.view.as_ref());
+            if let Some(same) = earlier.find(|earlier| **earlier == *view) {
+                *view = Arc::clone(same);
+            }
+        }
+        self.visits.push(visit);
+    }
+
     pub(super) fn has_visit(&self, address: &Address, ip: Option<IpAddr>) -> bool {
         self.visits.iter().any(|visit| visit.address == *address && visit.ip == ip)
     }
@@ -184,6 +195,7 @@ impl From<MetadataResponse> for BrokerView {
             let rack = broker.rack.filter(|rack| !rack.is_empty());
             view.brokers.insert(broker.node_id, BrokerEntry { address, rack });
         }
+
         for topic in response.topics {
             let mut entry = TopicEntry { id: topic.topic_id, ..TopicEntry::default() };
             for partition in topic.partitions {
@@ -197,6 +209,7 @@ impl From<MetadataResponse> for BrokerView {
             }
             view.topics.insert(topic.name.unwrap_or_default(), entry);
         }
+
         view
     }
 }
@@ -261,8 +274,11 @@ impl Certificate {
     /// Leaves out a root after the first certificate: the peer uses its own copy.
     pub(super) fn of_chain(chain: &[impl AsRef<[u8]>]) -> Vec<Self> {
         let read = |index, der: &[u8]| {
-            let fields = CertificateFields::parse(der)
-                .filter(|fields| index == 0 || !fields.is_self_issued)?;
+            let fields = CertificateFields::parse(der)?;
+            if index > 0 && fields.is_self_issued {
+                return None;
+            }
+
             let [not_before, not_after] =
                 fields.validity()?.map(|time| Duration::from_secs(time.as_secs()));
             Some(Self { common_name: fields.common_name(), not_before, not_after })

@@ -226,6 +226,7 @@ impl<C: Connector> Probe<C> {
     ) -> Self {
         let mut network = NetworkClient::new(config, 0);
         network.set_nodes(&Cluster::bootstrap([(host, port)]), LogicalTime::ORIGIN);
+
         let pending = [
             Some(StepKind::Connection),
             security.tls.as_ref().map(|_| StepKind::Tls),
@@ -233,10 +234,12 @@ impl<C: Connector> Probe<C> {
             security.authenticator.as_ref().map(|_| StepKind::Login),
             Some(StepKind::Metadata),
         ];
+
         let (report, events) = mpsc::channel(EVENT_QUEUE);
         let (observed, chains) = mpsc::unbounded_channel();
         let channels =
             ChannelBuilder { connector: TlsObserver { connector, chains: observed }, security };
+
         Self {
             network,
             now: LogicalTime::ORIGIN,
@@ -288,9 +291,11 @@ impl<C: Connector> Probe<C> {
     ) -> Result<R::Response, ProbeError> {
         let started_at = Instant::now();
         let response = self.exchange(&request.into()).await?;
+
         let elapsed = started_at.elapsed();
         self.fastest_response =
             Some(self.fastest_response.map_or(elapsed, |fastest| fastest.min(elapsed)));
+
         let response = response
             .decode::<R>()
             .map_err(|error| wrong_response(&RequestFailure::Malformed(error)))?;
@@ -302,7 +307,10 @@ impl<C: Connector> Probe<C> {
         let mut is_sent = false;
         while self.error.is_none() {
             if let Some(change) = self.network.poll_state_change() {
-                is_sent &= !matches!(change.change, StateChange::Disconnected { .. });
+                // A request that was sent on a connection which then closed must be sent again.
+                if matches!(change.change, StateChange::Disconnected { .. }) {
+                    is_sent = false;
+                }
                 self.handle_change(&change.change);
             } else if let Some(response) = self.network.poll_response() {
                 match response.result {
@@ -321,6 +329,7 @@ impl<C: Connector> Probe<C> {
                 self.wait().await;
             }
         }
+
         Err(self.error.clone().unwrap_or(ProbeError::OutOfTime))
     }
 
@@ -328,10 +337,12 @@ impl<C: Connector> Probe<C> {
     /// enforces that itself.
     fn can_progress(&mut self) -> bool {
         let ready_at = self.network.poll_delay(NODE, self.now);
-        if ready_at != LogicalTime::FAR_FUTURE {
-            self.now = ready_at;
+        if ready_at == LogicalTime::FAR_FUTURE {
+            return self.network.can_send(NODE, self.now);
         }
-        ready_at != LogicalTime::FAR_FUTURE || self.network.can_send(NODE, self.now)
+
+        self.now = ready_at;
+        true
     }
 
     fn execute(&mut self, command: Command) {
@@ -344,8 +355,9 @@ impl<C: Connector> Probe<C> {
                 self.tasks.connect(connection, (host, port), address);
             }
             Command::Transmit { frame, is_handshake, .. } => {
+                // Any other request in the handshake means that ApiVersions has succeeded. In the
+                // frame, the API key follows the four bytes of the length.
                 let api = (ApiKey::ApiVersions as i16).to_be_bytes();
-                // The API key follows the length.
                 if is_handshake && frame.to_bytes().get(4..6) != Some(&api[..]) {
                     self.steps.complete(StepKind::Versions);
                 }
@@ -368,6 +380,7 @@ impl<C: Connector> Probe<C> {
                 yield_now().await;
             }
         };
+
         let event = tokio::select! {
             biased;
             Some(chain) = self.chains.recv() => {
@@ -378,6 +391,7 @@ impl<C: Connector> Probe<C> {
             event = self.events.recv(), if since < self.limits.deadline => event,
             () = expired => None,
         };
+
         match event {
             None => self.error = Some(self.limits.expire(self.steps.current(), since)),
             Some(Event::TlsFailed { reason, is_wrong_protocol, .. }) => {
@@ -420,6 +434,7 @@ impl<C: Connector> Probe<C> {
                     }
                     _ => StepFailure::new(step, FailureKind::Refused, reason),
                 };
+
                 let may_reconnect = matches!(
                     (cause, self.steps.pending.front()),
                     (DisconnectCause::FirstRequestDropped, Some(_))

@@ -8,7 +8,10 @@ use serde::{Serialize, Serializer};
 
 /// Defines an enum whose variants have stable names, for `Display` and for JSON.
 macro_rules! named_enum {
-    ($(#[$attribute:meta])* $type:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)* }) => {
+    (
+        $(#[$attribute:meta])*
+        $type:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)* }
+    ) => {
         $(#[$attribute])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum $type {

@@ -57,6 +57,7 @@ pub(super) async fn is_broker<C: Connector>(
             _ => None,
         };
     }
+
     // An older broker describes only its own settings, and only to a user with DescribeConfigs on
     // the cluster.
     let request = describe_settings(BROKER_RESOURCE, [id.to_string()], &["broker.id"]);
@@ -87,6 +88,7 @@ pub(super) async fn cluster_details<C: Connector>(
 ) -> ClusterDetails {
     let limits_min_isr = probe.supports(ApiKey::Fetch, FETCH_OF_KAFKA_3_7);
     let mut details = ClusterDetails { limits_min_isr, ..ClusterDetails::default() };
+
     if !setup.topics.is_empty() {
         details.topics = topic_access(probe, &setup.topics).await;
         details.creatable_topics = creatable_topics(probe, setup, &details.topics).await;
@@ -97,11 +99,13 @@ pub(super) async fn cluster_details<C: Connector>(
     if let Some(id) = setup.transactional_id() {
         details.transactional_id = Some(may_transact(probe, id).await);
     }
+
     read_topic_settings(probe, view, &mut details).await;
     if !setup.topics.is_empty() {
         details.record_rules = record_rules(probe, &setup.topics).await;
     }
     details.registered_brokers = count_registered_brokers(probe).await;
+
     details
 }
 
@@ -113,11 +117,13 @@ async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> 
     const MAX_AHEAD: &str = "message.timestamp.after.max.ms";
     const MAX_AGE: &str = "message.timestamp.before.max.ms";
     const MAX_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+
     let settings = [POLICY, MAX_AHEAD, MAX_AGE, MAX_DIFFERENCE];
     let request = describe_settings(TOPIC_RESOURCE, topics.to_vec(), &settings);
+    let Ok(response) = probe.request(request).await else { return Vec::new() };
+
     let mut rules = Vec::new();
-    for result in probe.request(request).await.map(|response| response.results).unwrap_or_default()
-    {
+    for result in response.results {
         for entry in result.configs {
             let value = entry.value.unwrap_or_default();
             let millis = value.parse().unwrap_or(i64::MAX);
@@ -132,6 +138,7 @@ async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> 
             rules.push(RecordRule { topic, field, setting });
         }
     }
+
     rules
 }
 
@@ -151,14 +158,19 @@ async fn read_topic_settings<C: Connector>(
 ) {
     const MIN_ISR: &str = "min.insync.replicas";
     const MAX_BYTES: &str = "max.message.bytes";
+
     let unseen = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].map(str::to_owned).into_iter();
     let names =
         view.topics.keys().cloned().chain(unseen.filter(|name| !view.topics.contains_key(name)));
     let request = describe_settings(TOPIC_RESOURCE, names, &[MIN_ISR, MAX_BYTES]);
     let results = match probe.request(request).await {
         Ok(response) => response.results,
-        Err(error) => return details.min_isr_error = Some(error.to_string()),
+        Err(error) => {
+            details.min_isr_error = Some(error.to_string());
+            return;
+        }
     };
+
     for result in results {
         let number = |name: &str| -> Option<usize> {
             result.configs.iter().find(|entry| entry.name == name)?.value.as_ref()?.parse().ok()
@@ -166,6 +178,7 @@ async fn read_topic_settings<C: Connector>(
         if let Some(max_bytes) = number(MAX_BYTES) {
             details.max_message_bytes.insert(result.resource_name.clone(), max_bytes);
         }
+
         if let Some(min_isr) = number(MIN_ISR) {
             details.min_isr.insert(result.resource_name, min_isr);
         } else if !view.topics.contains_key(&result.resource_name) {
@@ -195,6 +208,7 @@ async fn topic_access<C: Connector>(
         ..Default::default()
     };
     let response = probe.request(Versioned::new(request).at_least(METADATA_WITHOUT_CREATION)).await;
+
     let access = |name: &String| {
         let topics = &response.as_ref().map_err(ToString::to_string)?.topics;
         let topic = topics.iter().find(|topic| topic.name.as_ref() == Some(name));
@@ -242,6 +256,7 @@ async fn creatable_topics<C: Connector>(
             });
         }
     }
+
     if topics.is_empty() || !setup.may_create_topics() {
         return BTreeSet::new();
     }
@@ -262,12 +277,10 @@ async fn may_join<C: Connector>(probe: &mut Probe<C>, group: &str) -> Result<boo
         member_id: UNKNOWN_MEMBER.to_owned(),
         group_instance_id: None,
     };
-    match probe
-        .request(Versioned::new(request))
-        .await
-        .map_err(|error| error.to_string())?
-        .error_code
-    {
+    let response =
+        probe.request(Versioned::new(request)).await.map_err(|error| error.to_string())?;
+
+    match response.error_code {
         ErrorCode::GROUP_AUTHORIZATION_FAILED => Ok(false),
         ErrorCode::UNKNOWN_MEMBER_ID
         | ErrorCode::GROUP_ID_NOT_FOUND
@@ -287,12 +300,10 @@ async fn may_transact<C: Connector>(probe: &mut Probe<C>, id: &str) -> Result<bo
         producer_epoch: 0,
         committed: false,
     };
-    match probe
-        .request(Versioned::new(request))
-        .await
-        .map_err(|error| error.to_string())?
-        .error_code
-    {
+    let response =
+        probe.request(Versioned::new(request)).await.map_err(|error| error.to_string())?;
+
+    match response.error_code {
         ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Ok(false),
         ErrorCode::INVALID_PRODUCER_ID_MAPPING
         | ErrorCode::CONCURRENT_TRANSACTIONS

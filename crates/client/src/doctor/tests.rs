@@ -504,7 +504,7 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
         (
             |case| {
                 case.hide(OFFSETS_TOPIC).broker(1).groups[0].coordination =
-                    Coordination::NotCoordinator
+                    Coordination::NotCoordinator;
             },
             "the coordinator of group g",
         ),

@@ -56,16 +56,16 @@ impl<'a> Diagnosis<'a> {
     /// Checks the settings that keep a client from starting, whatever the cluster does.
     pub(super) fn check_own_settings(&mut self) {
         let clients = &self.setup.clients;
-        let member =
-            |id: &String| GroupConfig { group_id: id.clone(), ..clients.member.clone() }.validate();
-        let may_produce = self.setup.may_have_producer();
-        let outcomes = self
-            .setup
-            .groups
-            .iter()
-            .map(member)
-            .chain(may_produce.then(|| clients.producer.validate()));
-        for error in Vec::from_iter(outcomes.filter_map(Result::err)) {
+        let mut errors = Vec::new();
+        for id in &self.setup.groups {
+            let member = GroupConfig { group_id: id.clone(), ..clients.member.clone() };
+            errors.extend(member.validate().err());
+        }
+        if self.setup.may_have_producer() {
+            errors.extend(clients.producer.validate().err());
+        }
+
+        for error in errors {
             self.add_final_fault(FindingCode::SettingRefused, error.to_string(), String::new());
         }
     }
@@ -78,6 +78,7 @@ impl<'a> Diagnosis<'a> {
         if let Some(id) = setup.transactional_id() {
             self.check_transactional_id(id);
         }
+
         // These clients do not need the topic, but the next application probably does.
         for (topic, is_used) in [
             (&GROUPS, !setup.groups.is_empty()),
@@ -130,12 +131,14 @@ impl<'a> Diagnosis<'a> {
         let known = BTreeSet::from_iter(
             partitions.flat_map(|partition| &partition.replicas).chain(&self.brokers),
         );
+
         let mut obstacle = Err(NOT_ASKED.to_owned());
         for id in self.broker_details.keys() {
             let settings = self.settings_of(Some(*id))?;
             let Some(factor) = settings.get::<usize>(topic.replication_factor) else {
                 return Err(format!("the brokers do not report {}", topic.replication_factor));
             };
+
             let min_isr = settings.get(topic.min_isr).unwrap_or(1);
             let setting = format!("{}={factor}", topic.replication_factor);
             if factor > registered.unwrap_or(known.len()) {
@@ -153,6 +156,7 @@ impl<'a> Diagnosis<'a> {
                 return Ok(None);
             }
         }
+
         obstacle
     }
 
@@ -173,13 +177,14 @@ impl<'a> Diagnosis<'a> {
             }
             return Lookup::NoInternalTopic;
         }
+
         let mut found = None;
         let mut loading = None;
         let mut unknown = None;
         for broker in &self.brokers {
             match self.broker_details.get(broker).and_then(|details| response_of(details)) {
                 Some(Coordination::Coordinator(state)) => {
-                    found = Some(Lookup::Found(*broker, state))
+                    found = Some(Lookup::Found(*broker, state));
                 }
                 Some(Coordination::Loading) => loading = Some(*broker),
                 Some(Coordination::NotCoordinator) => {}
@@ -188,13 +193,10 @@ impl<'a> Diagnosis<'a> {
                 None => unknown = Some(format!("broker {broker} could not be asked")),
             }
         }
+
         let is_visible = self.internal_topics.contains_key(topic.name);
-        let problem = match (
-            self.coordinator_partition_problem(topic, id),
-            &found,
-            loading,
-            unknown,
-        ) {
+        let partition_problem = self.coordinator_partition_problem(topic, id);
+        let problem = match (partition_problem, &found, loading, unknown) {
             (Some(problem), ..) => problem,
             (None, Some(_), ..) => {
                 if !self.details().is_some_and(|details| details.min_isr.contains_key(topic.name)) {
@@ -215,24 +217,29 @@ impl<'a> Diagnosis<'a> {
                 "every broker responds with NOT_COORDINATOR".to_owned()
             }
             (None, None, None, None) => {
-                // The topic is hidden from this user. Either it does not exist, which is harmless
-                // if it can be created, or it is offline.
-                if let Ok(Some(obstacle)) = self.creation_obstacle(topic) {
-                    self.add_unusable_topic(Severity::Fault, topic, obstacle);
-                } else {
-                    let reason = format!(
-                        "there is none, which is normal only if the cluster has never had {}. To \
-                         tell, the doctor needs the DescribeConfigs permission on {} and on the \
-                         cluster",
-                        topic.users, topic.name
-                    );
-                    self.skip(check, reason);
-                }
+                self.check_hidden_topic(topic, check);
                 return Lookup::Failed;
             }
         };
+
         self.add(Severity::Fault, FindingCode::CoordinatorUnavailable, owner.to_owned(), problem);
         found.unwrap_or(Lookup::Failed)
+    }
+
+    /// Handles an internal topic that is hidden from this user and has no coordinator. Either it
+    /// does not exist, which is harmless if it can be created, or it is offline.
+    fn check_hidden_topic(&mut self, topic: &InternalTopic, check: String) {
+        if let Ok(Some(obstacle)) = self.creation_obstacle(topic) {
+            self.add_unusable_topic(Severity::Fault, topic, obstacle);
+            return;
+        }
+
+        let reason = format!(
+            "there is none, which is normal only if the cluster has never had {}. To tell, the \
+             doctor needs the DescribeConfigs permission on {} and on the cluster",
+            topic.users, topic.name
+        );
+        self.skip(check, reason);
     }
 
     /// Coordinators write with acks=all, whatever the client's settings are.
@@ -243,11 +250,14 @@ impl<'a> Diagnosis<'a> {
         if state.leader.is_none() {
             return Some(format!("{}-{index} has no leader", topic.name));
         }
+
         let min_isr = *self.details()?.min_isr.get(topic.name)?;
-        (state.isr_size < self.required_in_sync(min_isr, state.replicas.len())).then(|| {
-            let in_sync = counted(state.isr_size, "replica");
-            format!("{}-{index} has {in_sync} in sync, min.insync.replicas={min_isr}", topic.name)
-        })
+        if state.isr_size >= self.required_in_sync(min_isr, state.replicas.len()) {
+            return None;
+        }
+
+        let in_sync = counted(state.isr_size, "replica");
+        Some(format!("{}-{index} has {in_sync} in sync, min.insync.replicas={min_isr}", topic.name))
     }
 
     fn refuse_setting(&mut self, setting: String, reason: String) {
@@ -259,6 +269,8 @@ impl<'a> Diagnosis<'a> {
         let lookup = self.find_coordinator(&GROUPS, (id, &owner), |details| {
             Some(&details.groups.get(index)?.coordination)
         });
+
+        // If there is no coordinator yet, any broker could become it.
         let coordinator = lookup.coordinator();
         let broker = coordinator.or(self.broker_details.keys().next().copied());
         let details: Option<&'a BrokerDetails> =
@@ -267,6 +279,7 @@ impl<'a> Diagnosis<'a> {
         if matches!(details.coordination, Coordination::Denied) {
             return;
         }
+
         let settings = self.settings_of(coordinator);
         let group = if let Lookup::Found(_, group) = lookup { Some(group) } else { None };
         self.check_group_record_size(settings.clone().ok());
@@ -275,16 +288,24 @@ impl<'a> Diagnosis<'a> {
             GroupProtocol::Consumer => self.check_consumer_settings(details, settings.clone().ok()),
         };
         if !is_complete {
-            let reason =
-                settings.as_ref().err().map_or("the brokers do not report them", String::as_str);
-            self.skip(format!("the brokers' limits for {owner}"), reason);
+            self.skip_limits(&owner, &settings);
         }
+
         if let Some(group) = group {
             self.check_members(&owner, group, details, settings.ok());
         }
         if !matches!(lookup, Lookup::Failed) {
             self.check_committed_offsets(id, group);
         }
+    }
+
+    /// Notes that the brokers' limits for `owner` could not be checked, and why.
+    fn skip_limits(&mut self, owner: &str, settings: &Result<&BrokerSettings, String>) {
+        let reason = match settings {
+            Ok(_) => "the brokers do not report them",
+            Err(reason) => reason.as_str(),
+        };
+        self.skip(format!("the brokers' limits for {owner}"), reason);
     }
 
     /// The coordinator writes all members of a classic group and their assignments as one record.
@@ -294,10 +315,12 @@ impl<'a> Diagnosis<'a> {
         const SMALLEST_GROUP: usize = 240;
         /// Slightly less than Kafka's default.
         const USUAL_LIMIT: usize = 1_000_000;
+
         let of_topic =
             self.details().and_then(|details| details.max_message_bytes.get(OFFSETS_TOPIC));
         let limit = of_topic.copied().or_else(|| settings?.get("message.max.bytes"));
-        if let Some(limit) = limit.filter(|limit| *limit < USUAL_LIMIT)
+        if let Some(limit) = limit
+            && limit < USUAL_LIMIT
             && self.setup.clients.member.protocol == GroupProtocol::Classic
         {
             let item = format!("topic {OFFSETS_TOPIC}");
@@ -314,9 +337,9 @@ impl<'a> Diagnosis<'a> {
     fn note_listener_between_brokers(&mut self, settings: &BrokerSettings) {
         let Some(name) = settings.0.get("inter.broker.listener.name") else { return };
         let listeners = settings.0.get("advertised.listeners").map_or("", String::as_str);
-        for (listener, address) in
-            listeners.split(',').filter_map(|entry| entry.trim().split_once("://"))
-        {
+        let entries = listeners.split(',').filter_map(|entry| entry.trim().split_once("://"));
+
+        for (listener, address) in entries {
             let is_checked =
                 self.advertised.keys().any(|known| known.to_string().eq_ignore_ascii_case(address));
             if listener.eq_ignore_ascii_case(name) && !is_checked {
@@ -337,22 +360,25 @@ impl<'a> Diagnosis<'a> {
     ) -> bool {
         let timeout = self.setup.clients.member.session_timeout.as_millis();
         let limit = |name| settings.and_then(|settings| settings.get::<u128>(name));
-        let reason =
-            match (limit("group.min.session.timeout.ms"), limit("group.max.session.timeout.ms")) {
-                (Some(min), _) if timeout < min => {
-                    format!("the brokers have group.min.session.timeout.ms={min}")
-                }
-                (_, Some(max)) if timeout > max => {
-                    format!("the brokers have group.max.session.timeout.ms={max}")
-                }
-                _ if details.trial_join == Some(ErrorCode::INVALID_SESSION_TIMEOUT) => {
-                    "it is not between the brokers' group.min.session.timeout.ms and \
+
+        let min_timeout = limit("group.min.session.timeout.ms");
+        let max_timeout = limit("group.max.session.timeout.ms");
+        let reason = match (min_timeout, max_timeout) {
+            (Some(min), _) if timeout < min => {
+                format!("the brokers have group.min.session.timeout.ms={min}")
+            }
+            (_, Some(max)) if timeout > max => {
+                format!("the brokers have group.max.session.timeout.ms={max}")
+            }
+            _ if details.trial_join == Some(ErrorCode::INVALID_SESSION_TIMEOUT) => {
+                "it is not between the brokers' group.min.session.timeout.ms and \
                  group.max.session.timeout.ms"
-                        .to_owned()
-                }
-                (Some(_), Some(_)) => return true,
-                _ => return details.trial_join.is_some_and(|code| TRIAL_VERDICTS.contains(&code)),
-            };
+                    .to_owned()
+            }
+            (Some(_), Some(_)) => return true,
+            _ => return details.trial_join.is_some_and(|code| TRIAL_VERDICTS.contains(&code)),
+        };
+
         self.refuse_setting(format!("session.timeout.ms={timeout}"), reason);
         true
     }
@@ -368,11 +394,13 @@ impl<'a> Diagnosis<'a> {
             self.refuse_setting("group.protocol=consumer".to_owned(), reason.to_owned());
             return true;
         }
+
         let Some(assignors) =
             settings.and_then(|settings| settings.0.get("group.consumer.assignors"))
         else {
             return false;
         };
+
         if let Some(assignor) = &self.setup.clients.member.remote_assignor
             && !assignors.split(',').any(|name| name.trim() == assignor)
         {
@@ -383,6 +411,7 @@ impl<'a> Diagnosis<'a> {
             let reason = format!("the brokers have group.consumer.assignors={assignors}");
             self.refuse_setting(format!("group.remote.assignor={assignor}"), reason);
         }
+
         details.has_consumer_protocol.is_some()
     }
 
@@ -396,35 +425,30 @@ impl<'a> Diagnosis<'a> {
     ) {
         let member = &self.setup.clients.member;
         if let Some(reason) = incompatibility(member, group, details, settings) {
-            return self.add(
-                Severity::Fault,
-                FindingCode::GroupIncompatible,
-                owner.to_owned(),
-                reason,
-            );
+            self.add(Severity::Fault, FindingCode::GroupIncompatible, owner.to_owned(), reason);
+            return;
         }
+
         let is_classic = member.protocol == GroupProtocol::Classic;
         let is_classic_group = is_classic && group.kind != GroupKind::Consumer;
         if is_classic_group && group.members > 0 && details.trial_join.is_none() {
             self.skip(format!("the assignors of {owner}"), "the coordinator could not be asked");
         }
+
         if let (Some(instance), Some(host)) = (&member.group_instance_id, &group.instance_host) {
             // A classic member takes the id from the other one. With KIP-848, the newcomer is
             // refused.
             let severity = fault_if(!is_classic);
             let detail = format!("a member at {} has it", host.trim_start_matches('/'));
-            return self.add(
-                severity,
-                FindingCode::InstanceIdInUse,
-                format!("{instance} in {owner}"),
-                detail,
-            );
+            let item = format!("{instance} in {owner}");
+            self.add(severity, FindingCode::InstanceIdInUse, item, detail);
+            return;
         }
+
         let setting = if is_classic_group { "group.max.size" } else { "group.consumer.max.size" };
         let max_size = settings.and_then(|settings| settings.get::<usize>(setting));
-        if max_size.is_some_and(|max_size| group.members >= max_size)
-            || details.trial_join == Some(ErrorCode::GROUP_MAX_SIZE_REACHED)
-        {
+        let is_full = max_size.is_some_and(|max_size| group.members >= max_size);
+        if is_full || details.trial_join == Some(ErrorCode::GROUP_MAX_SIZE_REACHED) {
             let detail =
                 format!("{setting} allows no more than its {}", counted(group.members, "member"));
             self.add(Severity::Fault, FindingCode::GroupFull, owner.to_owned(), detail);
@@ -443,6 +467,7 @@ impl<'a> Diagnosis<'a> {
                 between brokers";
             self.add(Severity::Fault, FindingCode::CoordinatorUnavailable, item, detail.to_owned());
         }
+
         let producer = &self.setup.clients.producer;
         let settings = self.settings_of(lookup.coordinator());
         let timeout = producer.transaction_timeout.as_millis();
@@ -450,16 +475,11 @@ impl<'a> Diagnosis<'a> {
         if let Some(settings) = known {
             self.note_listener_between_brokers(settings);
         }
+
         let max_timeout =
             known.and_then(|settings| settings.get::<u128>("transaction.max.timeout.ms"));
         match max_timeout {
-            None => {
-                let reason = settings
-                    .as_ref()
-                    .err()
-                    .map_or("the brokers do not report them", String::as_str);
-                self.skip(format!("the brokers' limits for {owner}"), reason);
-            }
+            None => self.skip_limits(&owner, &settings),
             // Such a transaction has no timeout.
             Some(_) if producer.two_phase_commit => {
                 const SETTING: &str = "transaction.two.phase.commit.enable";

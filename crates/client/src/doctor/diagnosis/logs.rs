@@ -22,9 +22,10 @@ const SMALLEST_BATCH: usize = 68;
 
 impl<'a> Diagnosis<'a> {
     pub(super) fn check_logs(&mut self) {
-        let severity = fault_if(
-            self.setup.clients.member.consumer.isolation_level == IsolationLevel::ReadCommitted,
-        );
+        // An open transaction blocks only consumers that read committed records.
+        let isolation_level = self.setup.clients.member.consumer.isolation_level;
+        let severity = fault_if(isolation_level == IsolationLevel::ReadCommitted);
+
         let mut unknown = Vec::new();
         let mut last_reason = "";
         for (id, details) in self.broker_details.clone() {
@@ -35,6 +36,7 @@ impl<'a> Diagnosis<'a> {
                     continue;
                 }
             };
+
             // The checks of the groups cover their partitions of the offsets topic.
             for ((topic, index), log) in
                 logs.iter().filter(|((topic, _), _)| topic != OFFSETS_TOPIC)
@@ -65,6 +67,7 @@ impl<'a> Diagnosis<'a> {
                 }
             }
         }
+
         self.skip_all("the age of open transactions in", &unknown, last_reason);
     }
 
@@ -74,22 +77,25 @@ impl<'a> Diagnosis<'a> {
     /// (KIP-664), and it hides those that the user may not describe. For these, the timestamp of
     /// the last record has to do, although applications can choose it freely.
     fn describe_if_long(&self, open: &OpenTransaction) -> Option<String> {
-        let age = |time| {
-            Some(self.setup.started_at.saturating_sub(time)).filter(|age| *age >= LONG_TRANSACTION)
-        };
         let ongoing =
             self.broker_details.values().find_map(|details| details.ongoing.get(&open.producer_id));
+        let since = match ongoing {
+            Some(ongoing) => ongoing.started_at,
+            None => open.last_timestamp,
+        };
+        let age = self.setup.started_at.saturating_sub(since);
+        if age < LONG_TRANSACTION {
+            return None;
+        }
+
+        let minutes = age.as_secs() / 60;
         Some(match ongoing {
-            Some(ongoing) => format!(
-                "transactional id {} opened it {} min ago",
-                ongoing.transactional_id,
-                age(ongoing.started_at)?.as_secs() / 60
-            ),
-            None => format!(
-                "the last record of producer {} is {} min old",
-                open.producer_id,
-                age(open.last_timestamp)?.as_secs() / 60
-            ),
+            Some(ongoing) => {
+                format!("transactional id {} opened it {minutes} min ago", ongoing.transactional_id)
+            }
+            None => {
+                format!("the last record of producer {} is {minutes} min old", open.producer_id)
+            }
         })
     }
 
@@ -101,13 +107,16 @@ impl<'a> Diagnosis<'a> {
     /// Checks that a member knows where to start. `group` is `None` if the cluster has no groups
     /// yet.
     pub(super) fn check_committed_offsets(&mut self, id: &str, group: Option<&Group>) {
-        let offsets = match group.map(|group| &group.offsets).map(Result::as_ref).transpose() {
-            Ok(offsets) => offsets,
-            Err(reason) => return self.skip(format!("the offsets of group {id}"), reason),
+        let offsets = match group.map(|group| &group.offsets) {
+            None => None,
+            Some(Ok(offsets)) => Some(offsets),
+            Some(Err(reason)) => return self.skip(format!("the offsets of group {id}"), reason),
         };
-        if offsets.is_some_and(|offsets| {
+
+        let has_pending_offset = offsets.is_some_and(|offsets| {
             offsets.values().any(|offset| *offset == CommittedOffset::Pending)
-        }) {
+        });
+        if has_pending_offset {
             self.check_pending_offsets(id);
         }
 
@@ -136,7 +145,8 @@ impl<'a> Diagnosis<'a> {
         // A busy group may commit beyond the high watermark that we read a moment earlier. The
         // offset in the item makes sure that only a commit which stays the same counts in the
         // second round.
-        let item = format!("{}-{} at offset {offset}", name.0, name.1);
+        let (topic, index) = name;
+        let item = format!("{topic}-{index} at offset {offset}");
         if self.setup.forbids_offset_reset() {
             self.add(Severity::Fault, FindingCode::NoValidOffset, item, detail);
         } else {
@@ -160,14 +170,12 @@ impl<'a> Diagnosis<'a> {
                 continue;
             };
             for index in entry.partitions.keys() {
-                if !offsets.is_some_and(|offsets| offsets.contains_key(&(topic.clone(), *index))) {
+                let has_offset =
+                    offsets.is_some_and(|offsets| offsets.contains_key(&(topic.clone(), *index)));
+                if !has_offset {
+                    let item = format!("{topic}-{index}");
                     let detail = format!("group {id} has committed none");
-                    self.add(
-                        Severity::Fault,
-                        FindingCode::NoValidOffset,
-                        format!("{topic}-{index}"),
-                        detail,
-                    );
+                    self.add(Severity::Fault, FindingCode::NoValidOffset, item, detail);
                 }
             }
         }
@@ -179,6 +187,7 @@ impl<'a> Diagnosis<'a> {
         let count = self.internal_topics.get(OFFSETS_TOPIC).map_or(0, BTreeMap::len);
         let log = coordinator_partition(id, count)
             .and_then(|index| self.log(&(OFFSETS_TOPIC.to_owned(), index)));
+
         match log.map(|log| &log.open_transaction) {
             Some(Ok(None)) => {}
             Some(Ok(Some(open))) => {
@@ -204,12 +213,16 @@ impl<'a> Diagnosis<'a> {
             let detail = format!("even the smallest batch has {SMALLEST_BATCH} bytes");
             self.add(Severity::Fault, FindingCode::SettingRefused, item, detail);
         }
-        if let Some(details) = self.details().filter(|_| setup.may_have_producer()) {
+
+        if setup.may_have_producer()
+            && let Some(details) = self.details()
+        {
             for rule in &details.record_rules {
                 let check = format!("the {} of records for topic {}", rule.field, rule.topic);
                 self.skip(check, format!("with {}, the topic refuses some records", rule.setting));
             }
         }
+
         for topic in &setup.topics {
             if INTERNAL_TOPICS.contains(&topic.as_str()) && setup.may_have_producer() {
                 let severity = fault_if(setup.clients.has_producer_setting);

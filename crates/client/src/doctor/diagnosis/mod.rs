@@ -64,6 +64,7 @@ fn most_common<T: PartialEq>(values: impl Iterator<Item = T>) -> Option<T> {
             None => counts.push((value, 1)),
         }
     }
+
     counts.into_iter().min_by_key(|(_, count)| Reverse(*count)).map(|(value, _)| value)
 }
 
@@ -108,6 +109,8 @@ impl<'a> Diagnosis<'a> {
         visits.sort_by_cached_key(|visit| {
             (position(visit).unwrap_or(usize::MAX), &visit.address, visit.ip)
         });
+
+        // The cluster is the one to which most bootstrap addresses lead.
         let responses = || {
             visits.iter().filter_map(|visit| Some(Member { visit, view: visit.view.as_deref()? }))
         };
@@ -116,19 +119,23 @@ impl<'a> Diagnosis<'a> {
         let members = Vec::from_iter(
             responses().filter(|member| Some(member.view.cluster_id.as_deref()) == cluster_id),
         );
+
         let mut advertised = AdvertisedAddresses::new();
         for (id, broker) in members.iter().flat_map(|member| &member.view.brokers) {
             advertised.entry(&broker.address).or_default().insert(*id);
         }
         let brokers = advertised.values().flatten().copied().collect();
+
         for visit in visits.iter().filter(|visit| visit.has_final_failure()) {
             if let Some(ids) = earlier.get(&visit.address) {
                 advertised.entry(&visit.address).or_insert_with(|| ids.clone());
             }
         }
         visits.retain(|visit| position(visit).is_some() || advertised.contains_key(&visit.address));
+
         let responded = members.iter().filter_map(|member| member.visit.broker.as_ref());
         let broker_details = responded.map(|(id, details)| (*id, details)).collect();
+
         let mut diagnosis = Self {
             setup,
             router: Router::new(&setup.clients.producer.client),
@@ -143,24 +150,31 @@ impl<'a> Diagnosis<'a> {
             symptoms: Vec::new(),
             skipped: Vec::new(),
         };
-        diagnosis.check_addresses(&round.omitted);
-        diagnosis.check_certificates();
-        diagnosis.check_own_settings();
-        if diagnosis.can_start() {
-            diagnosis.check_identities();
-            diagnosis.check_metadata();
-            diagnosis.check_rights();
-            diagnosis.check_coordinators();
-            diagnosis.check_logs();
-            diagnosis.check_records();
-            diagnosis.check_request_timeout();
-        } else {
-            diagnosis.skip(
+
+        diagnosis.run_checks(&round.omitted);
+        diagnosis
+    }
+
+    fn run_checks(&mut self, omitted: &[Address]) {
+        self.check_addresses(omitted);
+        self.check_certificates();
+        self.check_own_settings();
+
+        if !self.can_start() {
+            self.skip(
                 "metadata, partitions, coordinators and permissions",
                 "no bootstrap address has returned metadata",
             );
+            return;
         }
-        diagnosis
+
+        self.check_identities();
+        self.check_metadata();
+        self.check_rights();
+        self.check_coordinators();
+        self.check_logs();
+        self.check_records();
+        self.check_request_timeout();
     }
 
     pub(super) fn can_start(&self) -> bool {
@@ -204,13 +218,14 @@ impl<'a> Diagnosis<'a> {
     }
 
     fn scope(&self, visit: &Visit) -> Scope {
-        match (
-            self.setup.bootstrap.contains(&visit.address),
-            self.advertised.contains_key(&visit.address),
-        ) {
-            (true, true) => Scope::BootstrapAndAdvertised,
-            (true, false) => Scope::Bootstrap,
-            (false, _) => Scope::AdvertisedAddresses,
+        let is_bootstrap = self.setup.bootstrap.contains(&visit.address);
+        let is_advertised = self.advertised.contains_key(&visit.address);
+        if !is_bootstrap {
+            Scope::AdvertisedAddresses
+        } else if is_advertised {
+            Scope::BootstrapAndAdvertised
+        } else {
+            Scope::Bootstrap
         }
     }
 
@@ -222,6 +237,7 @@ impl<'a> Diagnosis<'a> {
             _ if self.router.is_mapped(address) => Some(Tunnel::AddressMap),
             _ => Some(Tunnel::Socks5Proxy),
         };
+
         Symptom {
             scope: self.scope(visit),
             tunnel,
@@ -268,6 +284,7 @@ impl<'a> Diagnosis<'a> {
             !(is_refused && self.has_unused_ip_version(visit))
         });
         self.visits = visits;
+
         let mut unfinished = Vec::new();
         for visit in self.visits.clone() {
             if let Some(failure) = &visit.failure {
@@ -293,31 +310,30 @@ impl<'a> Diagnosis<'a> {
                 unfinished.push(self.label(visit));
             }
         }
+
         self.skip_all("the address", &unfinished, "the time limit was reached");
-        self.skip_all(
-            "the address",
-            &Vec::from_iter(omitted.iter().map(ToString::to_string)),
-            "there are too many addresses",
-        );
-        if let [address] = &self.setup.bootstrap[..]
-            && self.brokers.len() > 1
-        {
-            let ips = Vec::from_iter(
-                self.visits
-                    .iter()
-                    .filter(|visit| visit.address == *address)
-                    .filter_map(|visit| visit.ip),
-            );
-            let ipv4 = ips.iter().filter(|ip| ip.is_ipv4()).count();
-            if ipv4.max(ips.len() - ipv4) == 1 {
-                let detail = format!("the cluster has {} brokers", self.brokers.len());
-                self.add(
-                    Severity::Advice,
-                    FindingCode::SingleBootstrapAddress,
-                    address.to_string(),
-                    detail,
-                );
-            }
+        let omitted = Vec::from_iter(omitted.iter().map(ToString::to_string));
+        self.skip_all("the address", &omitted, "there are too many addresses");
+
+        self.check_single_bootstrap_address();
+    }
+
+    /// Advises against a bootstrap list that leads to only one of several brokers.
+    fn check_single_bootstrap_address(&mut self) {
+        let [address] = &self.setup.bootstrap[..] else { return };
+        if self.brokers.len() <= 1 {
+            return;
+        }
+
+        // A name with one IPv4 address and one IPv6 address is probably still a single host.
+        let visits = self.visits.iter().filter(|visit| visit.address == *address);
+        let ips = Vec::from_iter(visits.filter_map(|visit| visit.ip));
+        let ipv4 = ips.iter().filter(|ip| ip.is_ipv4()).count();
+        let ipv6 = ips.len() - ipv4;
+        if ipv4.max(ipv6) == 1 {
+            let item = address.to_string();
+            let detail = format!("the cluster has {} brokers", self.brokers.len());
+            self.add(Severity::Advice, FindingCode::SingleBootstrapAddress, item, detail);
         }
     }
 
@@ -325,7 +341,9 @@ impl<'a> Diagnosis<'a> {
     fn check_request_timeout(&mut self) {
         let timeout = self.setup.clients.producer.client.request_timeout;
         for Member { visit, .. } in self.members.clone() {
-            if let Some(fastest) = visit.fastest_response.filter(|fastest| *fastest > timeout) {
+            if let Some(fastest) = visit.fastest_response
+                && fastest > timeout
+            {
                 let item = format!("request.timeout.ms={}", timeout.as_millis());
                 let detail =
                     format!("the fastest response of {} took {fastest:.0?}", self.label(visit));
@@ -347,28 +365,27 @@ impl<'a> Diagnosis<'a> {
                 .iter()
                 .map(move |certificate| (certificate, visit.address.to_string()))
         });
-        for (Certificate { common_name, not_before, not_after }, owner) in
-            Vec::from_iter(own.chain(of_brokers))
-        {
+        let certificates = Vec::from_iter(own.chain(of_brokers));
+
+        for (Certificate { common_name, not_before, not_after }, owner) in certificates {
             let remaining = not_after.saturating_sub(now);
-            if remaining < CERTIFICATE_NOTICE.min(not_after.saturating_sub(*not_before) / 4) {
-                let detail = match remaining.as_secs() {
-                    0 => "it has ended".to_owned(),
-                    seconds if seconds < 2 * DAY => {
-                        format!("it expires within {} h", seconds.div_ceil(HOUR))
-                    }
-                    seconds => format!("it expires in {} days", seconds / DAY),
-                };
-                let name = common_name
-                    .as_ref()
-                    .map_or_else(|| "a certificate".to_owned(), |name| format!("CN={name}"));
-                self.add(
-                    Severity::Advice,
-                    FindingCode::CertificateExpiresSoon,
-                    format!("{name} of {owner}"),
-                    detail,
-                );
+            let lifetime = not_after.saturating_sub(*not_before);
+            if remaining >= CERTIFICATE_NOTICE.min(lifetime / 4) {
+                continue;
             }
+
+            let detail = match remaining.as_secs() {
+                0 => "it has ended".to_owned(),
+                seconds if seconds < 2 * DAY => {
+                    format!("it expires within {} h", seconds.div_ceil(HOUR))
+                }
+                seconds => format!("it expires in {} days", seconds / DAY),
+            };
+            let item = match common_name {
+                Some(name) => format!("CN={name} of {owner}"),
+                None => format!("a certificate of {owner}"),
+            };
+            self.add(Severity::Advice, FindingCode::CertificateExpiresSoon, item, detail);
         }
     }
 
@@ -388,25 +405,27 @@ impl<'a> Diagnosis<'a> {
                 self.symptoms.push(self.address_fault(visit, code, detail));
                 continue;
             }
+
             let ids = Vec::from_iter(self.brokers_at(visit));
             let wrong =
                 Vec::from_iter(ids.iter().filter(|id| visit.identities.get(id) == Some(&false)));
+            let advertisers =
+                view.brokers.values().filter(|broker| broker.address == visit.address).count();
+            let has_unconfirmed_id = ids.iter().any(|id| !visit.identities.contains_key(id));
+
             if !wrong.is_empty() {
                 let detail = format!("it is not broker {}", id_list(wrong.into_iter()));
                 self.symptoms.push(self.address_fault(visit, FindingCode::WrongBroker, detail));
-            } else if view.brokers.values().filter(|broker| broker.address == visit.address).count()
-                > 1
-            {
+            } else if advertisers > 1 {
                 // No tunnel can cause this, so the remedy must be about the brokers.
                 let detail = "several brokers advertise it".to_owned();
                 let fault = self.address_fault(visit, FindingCode::WrongBroker, detail);
                 self.symptoms.push(Symptom { tunnel: None, ..fault });
-            } else if self.brokers.len() > 1
-                && ids.iter().any(|id| !visit.identities.contains_key(id))
-            {
+            } else if self.brokers.len() > 1 && has_unconfirmed_id {
                 unknown.push(self.label(visit));
             }
         }
+
         let reason = "the broker does not report it: before Kafka 4.4, that needs the \
             DescribeConfigs permission on the cluster";
         self.skip_all("the id of the broker at", &unknown, reason);
@@ -423,6 +442,7 @@ impl<'a> Diagnosis<'a> {
     /// taken as right.
     fn check_metadata(&mut self) {
         let members = self.members.clone();
+
         // A second name for a broker must not give it a second vote.
         let mut voters = members.clone();
         voters.retain(|member| self.advertised.contains_key(&member.visit.address));
@@ -430,19 +450,36 @@ impl<'a> Diagnosis<'a> {
         if voters.is_empty() {
             voters.clone_from(&members);
         }
+
+        self.compare_broker_lists(&members, &voters);
+        self.compare_topics(&members, &voters);
+
+        if self.brokers.len() > 1 && self.brokers.iter().any(|id| self.rack_of(*id).is_none()) {
+            self.skip("the racks of replicas", "not every broker has broker.rack");
+        }
+    }
+
+    /// Reports each member whose list of brokers differs from that of most voters.
+    fn compare_broker_lists(&mut self, members: &[Member<'a>], voters: &[Member<'a>]) {
         let ids_of = |member: &Member<'a>| Vec::from_iter(member.view.brokers.keys());
-        let ids = most_common(voters.iter().map(ids_of)).unwrap_or_default();
-        for member in &members {
+        let usual_ids = most_common(voters.iter().map(ids_of)).unwrap_or_default();
+
+        for member in members {
             for id in self.brokers.clone() {
-                match (member.view.brokers.contains_key(&id), ids.contains(&&id)) {
-                    (false, true) => self.add_stale(*member, format!("it lacks broker {id}")),
-                    (true, false) => {
-                        self.add_stale(*member, format!("it lists broker {id} unlike the others"));
-                    }
-                    _ => {}
+                let is_listed = member.view.brokers.contains_key(&id);
+                let is_usual = usual_ids.contains(&&id);
+                if is_usual && !is_listed {
+                    self.add_stale(*member, format!("it lacks broker {id}"));
+                } else if is_listed && !is_usual {
+                    self.add_stale(*member, format!("it lists broker {id} unlike the others"));
                 }
             }
         }
+    }
+
+    /// Reports each member whose topics differ from those of most voters, and checks the partitions
+    /// with the members that agree.
+    fn compare_topics(&mut self, members: &[Member<'a>], voters: &[Member<'a>]) {
         let names =
             BTreeSet::from_iter(members.iter().flat_map(|member| member.view.topics.keys()));
         let mut without_min_isr = Vec::new();
@@ -451,12 +488,12 @@ impl<'a> Diagnosis<'a> {
                 member.view.topics.get(name).map(|topic| (topic.id, topic.partitions.len()))
             };
             // In a tie, the brokers that have the topic come first.
-            let outlines = voters.iter().filter_map(outline).map(Some);
-            let usual =
-                most_common(outlines.chain(voters.iter().map(outline).filter(Option::is_none)))
-                    .flatten();
+            let with_topic = voters.iter().filter_map(outline).map(Some);
+            let without_topic = voters.iter().map(outline).filter(Option::is_none);
+            let usual = most_common(with_topic.chain(without_topic)).flatten();
+
             let mut agreeing = Vec::new();
-            for member in &members {
+            for member in members {
                 match (member.view.topics.get(name), usual) {
                     (None, None) => {}
                     (None, Some(_)) => self.add_stale(*member, format!("it lacks topic {name}")),
@@ -472,21 +509,20 @@ impl<'a> Diagnosis<'a> {
                     }
                 }
             }
+
             let min_isr = self.details().and_then(|details| details.min_isr.get(name)).copied();
             if min_isr.is_none() && !agreeing.is_empty() {
                 without_min_isr.push(name.clone());
             }
             self.check_topic(name, &agreeing, min_isr);
         }
+
         let reason = self.details().and_then(|details| details.min_isr_error.as_deref());
         self.skip_all(
             "min.insync.replicas of",
             &without_min_isr,
             reason.unwrap_or("no broker has returned it"),
         );
-        if self.brokers.len() > 1 && self.brokers.iter().any(|id| self.rack_of(*id).is_none()) {
-            self.skip("the racks of replicas", "not every broker has broker.rack");
-        }
     }
 
     fn check_topic(
@@ -495,7 +531,9 @@ impl<'a> Diagnosis<'a> {
         views: &[(Member<'a>, &'a TopicEntry)],
         min_isr: Option<usize>,
     ) {
-        for index in views.iter().take(1).flat_map(|(_, topic)| topic.partitions.keys()) {
+        let Some((_, first_view)) = views.first() else { return };
+
+        for index in first_view.partitions.keys() {
             let states = || {
                 views
                     .iter()
@@ -508,9 +546,11 @@ impl<'a> Diagnosis<'a> {
                 (state.leader_epoch, is_leader, state.leader.is_some(), state.isr_size)
             });
             let Some((_, newest)) = newest else { continue };
+
             let partition = format!("{name}-{index}");
             let mut leaders = BTreeSet::new();
             for (member, state) in states() {
+                // The range starts at 0 because a broker without leader epochs reports -1.
                 if (0..newest.leader_epoch).contains(&state.leader_epoch) {
                     self.add_stale(
                         member,
@@ -520,6 +560,7 @@ impl<'a> Diagnosis<'a> {
                     leaders.insert(state.leader);
                 }
             }
+
             if leaders.len() > 1 {
                 let names = leaders
                     .iter()
@@ -527,6 +568,7 @@ impl<'a> Diagnosis<'a> {
                 let item = format!("{partition} (leader {})", listing(names, " or "));
                 self.add(Severity::Fault, FindingCode::LeadersDisagree, item, String::new());
             }
+
             if [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].contains(&name) {
                 self.internal_topics.entry(name).or_default().insert(*index, newest);
             }
@@ -551,6 +593,7 @@ impl<'a> Diagnosis<'a> {
         min_isr: Option<usize>,
     ) {
         self.partitions += 1;
+
         let replicas = state.replicas.len();
         let in_sync = state.isr_size;
         let configured = min_isr.unwrap_or(1);
@@ -561,6 +604,7 @@ impl<'a> Diagnosis<'a> {
         let needs_min_isr = self.setup.clients.producer.acks == Acks::All
             || (self.setup.has_consumer() && self.limits_min_isr());
         let has_several_brokers = self.brokers.len() > 1 || replicas > 1;
+
         let problem = if state.leader.is_none() {
             Some((fault_if(is_used), FindingCode::NoLeader))
         } else if in_sync < required {
@@ -569,9 +613,12 @@ impl<'a> Diagnosis<'a> {
             Some((Severity::Advice, FindingCode::MinIsrAboveReplicas))
         } else if has_several_brokers && in_sync == required {
             Some((Severity::Advice, FindingCode::NoSpareReplica))
+        } else if in_sync < replicas {
+            Some((Severity::Advice, FindingCode::UnderReplicated))
         } else {
-            (in_sync < replicas).then_some((Severity::Advice, FindingCode::UnderReplicated))
+            None
         };
+
         if let Some((severity, code)) = problem {
             let detail = match min_isr {
                 _ if code == FindingCode::NoLeader => {
@@ -585,6 +632,7 @@ impl<'a> Diagnosis<'a> {
             };
             self.add(severity, code, name.to_owned(), detail);
         }
+
         if let [first, others @ ..] = &state.replicas[..]
             && let Some(rack) = self.rack_of(*first)
             && !others.is_empty()
@@ -606,48 +654,11 @@ impl<'a> Diagnosis<'a> {
     fn check_rights(&mut self) {
         let setup = self.setup;
         let details = self.details();
+
         for (index, topic) in setup.topics.iter().enumerate() {
-            let mut lacks = |severity, right| {
-                self.add(
-                    severity,
-                    FindingCode::MissingPermission,
-                    format!("{right} on topic {topic}"),
-                    String::new(),
-                );
-            };
-            match details.and_then(|details| details.topics.get(index)) {
-                Some(Ok(
-                    TopicAccess::Denied
-                    | TopicAccess::Visible { can_read: false, can_write: false },
-                )) => {
-                    lacks(Severity::Fault, "Read");
-                    lacks(Severity::Fault, "Write");
-                }
-                Some(Ok(TopicAccess::Visible { can_read: false, .. })) => {
-                    lacks(fault_if(setup.has_consumer()), "Read");
-                }
-                Some(Ok(TopicAccess::Visible { can_write: false, .. })) => {
-                    lacks(fault_if(setup.clients.has_producer_setting), "Write");
-                }
-                Some(Ok(TopicAccess::Visible { .. })) => {}
-                Some(Ok(TopicAccess::Missing))
-                    if !self
-                        .members
-                        .iter()
-                        .any(|member| member.view.topics.contains_key(topic)) =>
-                {
-                    self.add_missing_topic(topic);
-                }
-                Some(Ok(TopicAccess::Missing)) => {
-                    self.skip(
-                        format!("the permissions on topic {topic}"),
-                        "not every broker knows the topic",
-                    );
-                }
-                Some(Err(reason)) => self.skip(format!("the permissions on topic {topic}"), reason),
-                None => self.skip(format!("the permissions on topic {topic}"), NOT_ASKED),
-            }
+            self.check_topic_rights(topic, details.and_then(|details| details.topics.get(index)));
         }
+
         for (index, group) in setup.groups.iter().enumerate() {
             self.check_right(
                 "Read",
@@ -658,6 +669,40 @@ impl<'a> Diagnosis<'a> {
         if let Some(id) = setup.transactional_id() {
             let is_allowed = details.and_then(|details| details.transactional_id.as_ref());
             self.check_right("Write", &format!("transactional id {id}"), is_allowed);
+        }
+    }
+
+    fn check_topic_rights(&mut self, topic: &str, access: Option<&Result<TopicAccess, String>>) {
+        let setup = self.setup;
+        let check = format!("the permissions on topic {topic}");
+        let mut lacks = |severity, right| {
+            let item = format!("{right} on topic {topic}");
+            self.add(severity, FindingCode::MissingPermission, item, String::new());
+        };
+
+        match access {
+            Some(Ok(
+                TopicAccess::Denied | TopicAccess::Visible { can_read: false, can_write: false },
+            )) => {
+                lacks(Severity::Fault, "Read");
+                lacks(Severity::Fault, "Write");
+            }
+            Some(Ok(TopicAccess::Visible { can_read: false, .. })) => {
+                lacks(fault_if(setup.has_consumer()), "Read");
+            }
+            Some(Ok(TopicAccess::Visible { can_write: false, .. })) => {
+                lacks(fault_if(setup.clients.has_producer_setting), "Write");
+            }
+            Some(Ok(TopicAccess::Visible { .. })) => {}
+            Some(Ok(TopicAccess::Missing)) => {
+                if self.members.iter().any(|member| member.view.topics.contains_key(topic)) {
+                    self.skip(check, "not every broker knows the topic");
+                } else {
+                    self.add_missing_topic(topic);
+                }
+            }
+            Some(Err(reason)) => self.skip(check, reason),
+            None => self.skip(check, NOT_ASKED),
         }
     }
 
