@@ -318,6 +318,7 @@ impl Processor {
                 Task::Handle(record) => StartedTask::Call(handler::start(&mut handler, record)),
                 Task::WriteDeadLetter(letter) => StartedTask::WriteDeadLetter(letter),
             };
+
             async move {
                 match started {
                     #[cfg(feature = "opentelemetry")]
@@ -352,6 +353,7 @@ impl Processor {
             ("max_waiting_records", records),
             ("max_waiting_bytes", bytes),
         ];
+
         let control = self.consumer.control();
         Ok(Rules {
             order: self.order,

@@ -1,4 +1,5 @@
-//! [`DeadLetter`]: a record whose retries are exhausted, with the headers of Kafka's dead letters (KIP-1191).
+//! [`DeadLetter`]: a record whose retries are exhausted, with the headers of Kafka's dead letters
+//! (KIP-1191).
 
 use std::sync::Arc;
 
@@ -59,6 +60,7 @@ impl DeadLetterTopic {
             // record's headers.
             Header::new("__dlq.errors.copy", "complete"),
         ];
+
         // Give the dead letter a new timestamp. With the old one, retention could delete it
         // immediately.
         let copy =
@@ -69,6 +71,7 @@ impl DeadLetterTopic {
         #[cfg(feature = "opentelemetry")]
         let queued =
             opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());
+
         match queued.await?.await {
             Err(error) if error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
                 let size = copy.batch_size_upper_bound();

@@ -109,6 +109,7 @@ impl HandlerError {
         } else {
             claimed
         };
+
         let named = bad_record.and_then(|bad_record| bad_record.name.clone());
         Self { cause, origin, named }
     }
@@ -119,8 +120,11 @@ impl HandlerError {
 
     /// Returns the index of the record that this error blames, if it names one of these.
     pub(super) fn find_bad_record(&self, records: &[ConsumerRecord]) -> Option<usize> {
-        let RecordName { partition, offset } =
-            self.named.as_deref().filter(|_| self.is_permanent())?;
+        if !self.is_permanent() {
+            return None;
+        }
+
+        let RecordName { partition, offset } = self.named.as_deref()?;
         records.iter().position(|record| {
             record.offset == *offset
                 && record.partition == partition.partition

@@ -93,11 +93,13 @@ impl BlockedTime {
         if time < BLOCKING_POLL {
             return;
         }
+
         if poll.start >= self.window_ends_at {
             self.window_ends_at = poll.start + WARNING_WINDOW;
             self.in_window = Duration::ZERO;
         }
         self.in_window += time;
+
         if self.in_window >= WARNING_WINDOW / 2 && poll.end >= self.next_warning_at {
             self.next_warning_at = poll.end + WARNING_INTERVAL;
             tracing::warn!(
@@ -156,12 +158,14 @@ impl HandlerTimer {
             WaitCause::Dependency => self.dependency_time += time,
             WaitCause::Producer => {}
         }
+
         if self.waits_for != WaitCause::Producer {
             self.total_time += poll.end - self.counts_from(blocked).min(poll.start);
         }
         if call_end == Some(CallEnd::Answer) {
             self.dependency_time = Duration::ZERO;
         }
+
         blocked.note_poll(poll);
         self.waits_for = waits_for;
         self.polled_at = poll.end;
@@ -176,11 +180,13 @@ impl HandlerTimer {
         blocked: &BlockedTime,
         now: Instant,
     ) {
-        if now >= self.polled_at + timeout_of(limits) {
-            let silent_turns = blocked.turns - *self.silent_since_turn.get_or_insert(blocked.turns);
-            if silent_turns >= blocked.silent_turns_max {
-                self.blocked_before = blocked.total;
-            }
+        if now < self.polled_at + timeout_of(limits) {
+            return;
+        }
+
+        let silent_turns = blocked.turns - *self.silent_since_turn.get_or_insert(blocked.turns);
+        if silent_turns >= blocked.silent_turns_max {
+            self.blocked_before = blocked.total;
         }
     }
 
@@ -197,6 +203,7 @@ impl HandlerTimer {
             WaitCause::OwnWork => self.own_time,
             WaitCause::Dependency => self.dependency_time,
         };
+
         let due_at = self.counts_from(blocked) + timeout_of(limits).saturating_sub(used);
         due_at.max(self.grace_ends_at.unwrap_or(due_at))
     }

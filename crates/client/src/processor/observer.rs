@@ -1,4 +1,5 @@
-//! [`ProcessorObserver`]: shows the steps of a processor to a simulation. It is not part of the API.
+//! [`ProcessorObserver`]: shows the steps of a processor to a simulation. It is not part of the
+//! API.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -79,22 +79,28 @@ impl OffsetTracker {
     /// # Errors
     /// Like [`PartitionReader::poll`], or a batch cannot be decoded.
     pub async fn poll(&mut self) -> Result<Option<Vec<(ConsumerRecord, Ticket)>>> {
-        self.error.take().map_or(Ok(()), Err)?;
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+
         let Some(polled) = self.reader.poll().await? else { return Ok(None) };
+        // The partition may have moved backwards, for example after a seek.
         self.safe_offset = self.safe_offset.map(|offset| offset.min(polled.from));
         self.window.set_polled(polled);
+
         let mut records = Vec::new();
         while self.window.has_polled() {
             let mut record = None;
             match self.window.admit(|admitted| record = Some(admitted)) {
                 Ok(place) => {
-                    records.extend(
-                        record.zip(place.map(|place| Ticket { tracker_id: self.id, place })),
-                    );
+                    if let (Some(record), Some(place)) = (record, place) {
+                        records.push((record, Ticket { tracker_id: self.id, place }));
+                    }
                 }
                 Err(error) => self.error = Some(error),
             }
         }
+
         self.store_advance();
         Ok(Some(records))
     }

@@ -1,4 +1,5 @@
-//! [`OffsetWindow`]: the records of a partition from the oldest unfinished one on, and the position that may be committed.
+//! [`OffsetWindow`]: the records of a partition from the oldest unfinished one on, and the position
+//! that may be committed.
 //!
 //! The window orders records as the polls have returned them, not by offset. So gaps in the offsets
 //! need no care, whether they come from compaction, transactions, retention or a seek.
@@ -66,6 +67,7 @@ impl<T> OffsetWindow<T> {
     /// window.
     pub(super) fn set_polled(&mut self, records: ConsumerRecords) {
         debug_assert!(self.polled.is_none(), "the rest of a poll would be skipped");
+
         // After a seek back, a truncation or a reset, the same offsets are delivered again.
         // Finishing the old records must not commit those offsets.
         if records.from < self.polled_until {
@@ -74,6 +76,7 @@ impl<T> OffsetWindow<T> {
             }
             self.advanced_to.take_if(|position| position.offset > records.from);
         }
+
         self.polled_until = records.next_offset;
         self.polled = Some((records, Cursor::default()));
     }
@@ -99,10 +102,10 @@ impl<T> OffsetWindow<T> {
             }
             None => {
                 // Transaction markers can follow the last record. They need no work.
-                let last = self
-                    .entries
-                    .back_mut()
-                    .map_or(&mut self.advanced_to, |last| &mut last.position);
+                let last = match self.entries.back_mut() {
+                    Some(entry) => &mut entry.position,
+                    None => &mut self.advanced_to,
+                };
                 *last = Some(records.position_after());
                 self.polled = None;
                 Ok(None)
@@ -125,10 +128,12 @@ impl<T> OffsetWindow<T> {
     pub(super) fn finish(&mut self, place: Place) -> Option<T> {
         let index = self.index_of(place)?;
         let work = self.entries.get_mut(index)?.work.take();
+
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.work.is_none()) {
             self.first = self.first.next();
             self.advanced_to = entry.position.or(self.advanced_to);
         }
+
         work
     }
 

@@ -116,6 +116,7 @@ impl PartitionWork {
         let Some(place) = admitted? else { return Ok(None) };
         self.unfinished += 1;
         self.bytes += bytes;
+
         let predecessor = lane.and_then(|lane| self.lanes.last_places.insert(lane, place));
         let Some(predecessor) = predecessor.and_then(|place| self.window.get_mut(place)) else {
             return Ok(Some(place));
@@ -130,6 +131,7 @@ impl PartitionWork {
         let job = self.window.finish(place)?;
         self.unfinished -= 1;
         self.bytes -= size_of_record(&job.record);
+
         let lane = job.lane?;
         if job.successor.is_none() {
             self.lanes.last_places.remove(&lane);
@@ -146,6 +148,7 @@ impl PartitionWork {
                 if now < *admitted_at + COPY_AGE {
                     return;
                 }
+
                 for bytes in [&mut record.key, &mut record.value].into_iter().flatten() {
                     *bytes = Bytes::copy_from_slice(bytes);
                 }

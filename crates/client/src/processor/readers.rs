@@ -1,5 +1,5 @@
-//! [`Readers`]: the consumer's side of a run. It has the partition readers, the commits in flight, the timer, the metrics and the
-//! watch.
+//! [`Readers`]: the consumer's side of a run. It has the partition readers, the commits in flight,
+//! the timer, the metrics and the watch.
 
 use std::future::{pending, ready};
 use std::pin::{Pin, pin};
@@ -30,6 +30,12 @@ struct Reader {
     last_commit: Option<BoxFuture<'static, Result<()>>>,
 }
 
+/// Wakes the task of the run at `due_at`.
+struct Timer {
+    due_at: Instant,
+    expired: BoxFuture<'static, ()>,
+}
+
 /// Dropping this lets other members begin, so the handlers must be dropped first.
 pub(super) struct Readers<'a> {
     pub(super) control: GroupControl,
@@ -43,7 +49,7 @@ pub(super) struct Readers<'a> {
     event_wakes: WakeQueue,
     record_wakes: WakeQueue,
     commit: Option<BoxFuture<'static, Result<()>>>,
-    timer: Option<(Instant, BoxFuture<'static, ()>)>,
+    timer: Option<Timer>,
     counts: Arc<Mutex<WorkCounts>>,
     #[cfg(feature = "simulation")]
     pub(super) observer: ProcessorObserver,
@@ -113,14 +119,16 @@ impl<'a> Readers<'a> {
             shutdown.set(None);
             return Some(ReaderEvent::Stop(Ok(())));
         }
-        if let Some(Poll::Ready((partitions, next))) =
-            self.next_reader.as_mut().map(|next| next.as_mut().poll(cx))
+
+        if let Some(pending) = &mut self.next_reader
+            && let Poll::Ready((partitions, next)) = pending.as_mut().poll(cx)
         {
             self.next_reader = None;
             let Ok(Some(reader)) = next else { return Some(ReaderEvent::Stop(next.map(drop))) };
             self.next_reader = Some(next_reader(partitions, ready(Ok(()))));
             return Some(self.insert(reader));
         }
+
         while let Some(index) = self.event_wakes.next(cx) {
             if let Some(event) = self.poll_reader(ReaderId(index)) {
                 // The reader may have another event.
@@ -128,6 +136,7 @@ impl<'a> Readers<'a> {
                 return Some(event);
             }
         }
+
         let Poll::Ready(result) = self.commit.as_mut()?.as_mut().poll(cx) else { return None };
         self.commit = None;
         Some(ReaderEvent::Committed(result))
@@ -136,18 +145,24 @@ impl<'a> Readers<'a> {
     fn poll_reader(&mut self, id: ReaderId) -> Option<ReaderEvent> {
         let own = self.readers.get_mut(id.0)?.as_mut()?;
         let mut cx = Context::from_waker(self.event_wakes.waker(id.0));
-        if own.next_change.as_mut().is_some_and(|change| change.as_mut().poll(&mut cx).is_ready()) {
+
+        let has_changed =
+            own.next_change.as_mut().is_some_and(|change| change.as_mut().poll(&mut cx).is_ready());
+        if has_changed {
+            // The first change is the revocation, and the second one is the loss.
             if std::mem::replace(&mut own.is_revoked, true) {
                 #[cfg(feature = "simulation")]
                 self.observer.report(ProcessorEvent::Lost(own.reader.topic_partition()));
                 own.next_change = None;
                 return Some(ReaderEvent::Lost(id));
             }
+
             #[cfg(feature = "simulation")]
             self.observer.report(ProcessorEvent::Revoked(own.reader.topic_partition()));
             own.next_change = Some(Box::pin(own.reader.lost()));
             return Some(ReaderEvent::Revoked(id));
         }
+
         let Poll::Ready(result) = own.last_commit.as_mut()?.as_mut().poll(&mut cx) else {
             return None;
         };
@@ -159,6 +174,7 @@ impl<'a> Readers<'a> {
         let partition = reader.topic_partition().clone();
         #[cfg(feature = "simulation")]
         self.observer.report(ProcessorEvent::Assigned(&partition));
+
         let id =
             ReaderId(self.readers.iter().position(Option::is_none).unwrap_or(self.readers.len()));
         self.readers.resize_with(self.readers.len().max(id.0 + 1), || None);
@@ -169,6 +185,7 @@ impl<'a> Readers<'a> {
             is_revoked: false,
             last_commit: None,
         });
+
         self.event_wakes.waker(id.0).wake_by_ref();
         ReaderEvent::Assigned(id, partition)
     }
@@ -248,12 +265,17 @@ impl<'a> Readers<'a> {
     /// tell an idle task from one that cannot run.
     pub(super) fn wake_at(&mut self, cx: &mut Context<'_>, due_at: Instant) {
         let due_at = due_at.min(self.now() + self.check_interval);
-        if due_at < self.timer.as_ref().map_or(Instant::FAR_FUTURE, |(at, _)| *at) {
+        let timer_due_at = self.timer.as_ref().map_or(Instant::FAR_FUTURE, |timer| timer.due_at);
+        if due_at < timer_due_at {
             let client = self.control.handle.consumer().client().clone();
-            let timer = async move { client.until(due_at, pending()).await.unwrap_or(()) };
-            self.timer = Some((due_at, Box::pin(timer)));
+            let expired = async move { client.until(due_at, pending()).await.unwrap_or(()) };
+            self.timer = Some(Timer { due_at, expired: Box::pin(expired) });
         }
-        if self.timer.take_if(|(_, timer)| timer.as_mut().poll(cx).is_ready()).is_some() {
+
+        if let Some(timer) = &mut self.timer
+            && timer.expired.as_mut().poll(cx).is_ready()
+        {
+            self.timer = None;
             cx.waker().wake_by_ref();
         }
     }
@@ -262,7 +284,10 @@ impl<'a> Readers<'a> {
 impl Drop for Readers<'_> {
     fn drop(&mut self) {
         self.next_reader = None;
-        (0..self.readers.len()).for_each(|index| self.release(ReaderId(index)));
+        for index in 0..self.readers.len() {
+            self.release(ReaderId(index));
+        }
+
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         *counts = counts.totals();
         drop(counts);

@@ -120,12 +120,11 @@ impl ReadyQueue {
         // A single slot cannot be halved. The turns of the kinds share it over time.
         let retries_have_half =
             self.running[CallKind::Retry as usize] >= (self.concurrency / 2).max(1);
-        if kind != CallKind::First
-            && retries_have_half
-            && !self.turns[CallKind::First as usize].is_empty()
-        {
+        let has_untried = !self.turns[CallKind::First as usize].is_empty();
+        if kind == CallKind::Retry && retries_have_half && has_untried {
             return None;
         }
+
         let mut best: Option<NextCall> = None;
         for (position, reader) in self.turns[kind as usize].iter().enumerate() {
             let running = self.partitions[reader.0].running[kind as usize];
@@ -136,6 +135,7 @@ impl ReadyQueue {
                 }
             }
         }
+
         best
     }
 
@@ -149,6 +149,8 @@ impl ReadyQueue {
         if !places.is_empty() {
             turns.push_back(reader);
         }
+
+        // The kind that has just had its turn moves to the end.
         self.kinds.sort_by_key(|kind| *kind == call.kind);
         Some(JobId { reader, place })
     }

@@ -73,6 +73,7 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         if let Some(result) = self.scheduler.readers().result() {
             return Poll::Ready(result);
         }
+
         has_more |= self.scheduler.has_ready_jobs(now)
             && self.readers.control.handle.poll_readable(cx, now).is_ready();
         if has_more {
@@ -131,6 +132,7 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
             self.readers.watch.begin_poll(index, now);
             let outcome = self.tasks.poll(index);
             now = self.note_poll(TaskId(index), outcome, now);
+
             // When tokio's budget is used up, the next handlers could not work, and would lose
             // their places in the queue.
             if now >= end_at || !coop::has_budget_remaining() {
@@ -165,12 +167,14 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
     fn poll_overdue_tasks(&mut self, mut now: Instant) -> Instant {
         for id in self.scheduler.overdue_tasks(now) {
             self.readers.watch.begin_poll(id.0, now);
+            // This last poll must reach the handler's result even if tokio's budget is used up.
             let poll = coop::unconstrained(poll_fn(|_| Poll::Ready(self.tasks.poll(id.0))));
             let polled = pin!(poll).poll(&mut Context::from_waker(Waker::noop()));
             if let Poll::Ready(outcome) = polled {
                 now = self.note_poll(id, outcome, now);
             }
         }
+
         now
     }
 
@@ -202,6 +206,7 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         if self.scheduler.readers().is_stopping() {
             self.readers.observer.report(ProcessorEvent::Stopping);
         }
+
         let mut has_more = false;
         while let Some(action) = self.scheduler.next_action() {
             match action {

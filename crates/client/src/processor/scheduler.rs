@@ -1,4 +1,5 @@
-//! [`Scheduler`]: the decisions of a processor, as a state machine without a clock and without futures.
+//! [`Scheduler`]: the decisions of a processor, as a state machine without a clock and without
+//! futures.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -69,8 +70,15 @@ struct JobQueues {
     /// The dead letters to write. They do not count against the concurrency limit. Otherwise a
     /// dead-letter topic without a leader would stop all keys.
     dead_letters: VecDeque<JobId>,
-    /// Records in the backoff before a retry, with its end.
-    delayed: BinaryHeap<Reverse<(Instant, JobId)>>,
+    /// Records in the backoff before a retry. The earliest one is on top.
+    delayed: BinaryHeap<Reverse<DelayedJob>>,
+}
+
+/// A record that waits for its retry. The order of the fields sorts by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct DelayedJob {
+    retry_at: Instant,
+    job: JobId,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -172,8 +180,8 @@ impl Scheduler {
 
     /// Ends each drain at the first record whose backoff outlasts it.
     fn limit_drains(&mut self) {
-        for &Reverse((at, job)) in &self.queues.delayed {
-            limit_drain(&mut self.readers, job, at);
+        for &Reverse(DelayedJob { retry_at, job }) in &self.queues.delayed {
+            limit_drain(&mut self.readers, job, retry_at);
         }
     }
 
@@ -184,9 +192,10 @@ impl Scheduler {
                 self.actions.push_back(Action::Cancel(TaskId(index)));
             }
         }
+
         self.queues.ready.reset_reader(reader);
         self.queues.dead_letters.retain(|job| job.reader != reader);
-        self.queues.delayed.retain(|Reverse((_, job))| job.reader != reader);
+        self.queues.delayed.retain(|Reverse(delayed)| delayed.job.reader != reader);
     }
 
     pub(super) fn readers(&self) -> &ReaderSet<PartitionWork> {
@@ -219,6 +228,7 @@ impl Scheduler {
                 return Some(started);
             }
         }
+
         while now >= self.policy.breaker.next_call_at() {
             let call = self.queues.ready.peek()?;
             let job = self.queues.ready.pop(call)?;
@@ -241,6 +251,7 @@ impl Scheduler {
         if !reader.is_reading() && id.place >= reader.work.drain_limit() {
             return None;
         }
+
         let work = &mut reader.work;
         let job = work.window.get_mut(id.place)?;
         let record = job.record.clone();
@@ -254,8 +265,10 @@ impl Scheduler {
                 Task::WriteDeadLetter(Box::new(letter))
             }
         };
+
         work.running += 1;
         work.started_until = work.started_until.max(id.place.next());
+
         let mut running = RunningTask { job: id, call, timer: None, has_used_dependency: false };
         if let Some(call) = call {
             self.queues.ready.take_slot(id.reader, call);
@@ -264,6 +277,7 @@ impl Scheduler {
             self.tasks.first_timeout_at =
                 self.tasks.first_timeout_at.min(now + timeout_of(self.rules.calls));
         }
+
         Some((TaskId(self.tasks.slots.insert(running)), task))
     }
 
@@ -313,6 +327,7 @@ impl Scheduler {
             TaskOutcome::Written(Ok(())) => self.totals.dead_letters += 1,
             failure => return self.handle_failure(id, failure, now),
         }
+
         if let Some(place) = self.work(id.reader).and_then(|work| work.finish(id.place)) {
             self.queues.ready.push_untried(JobId { place, ..id });
         }
@@ -347,9 +362,10 @@ impl Scheduler {
             }
             TaskOutcome::Handled(Ok(())) | TaskOutcome::Written(Ok(())) => return,
         };
+
         match step {
             FailureStep::RetryAt(at) => {
-                self.queues.delayed.push(Reverse((at, id)));
+                self.queues.delayed.push(Reverse(DelayedJob { retry_at: at, job: id }));
                 limit_drain(&mut self.readers, id, at);
             }
             FailureStep::GiveUp(error) => {
@@ -366,8 +382,9 @@ impl Scheduler {
     pub(super) fn advance(&mut self, now: Instant) {
         self.tasks.blocked.note_turn();
         self.time_out_handlers(now);
-        while let Some(&Reverse((at, id))) = self.queues.delayed.peek()
-            && at <= now
+
+        while let Some(&Reverse(DelayedJob { retry_at, job: id })) = self.queues.delayed.peek()
+            && retry_at <= now
         {
             self.queues.delayed.pop();
             let job = self.work(id.reader).and_then(|work| work.window.get_mut(id.place));
@@ -377,6 +394,7 @@ impl Scheduler {
                 self.queues.ready.push_retry(id);
             }
         }
+
         self.readers.ids().for_each(|reader| self.admit(reader, now));
         for reader in self.readers.ids() {
             self.store_and_poll(reader);
@@ -420,11 +438,13 @@ impl Scheduler {
             else {
                 continue;
             };
+
             let timeout_at = timer.timeout_at(limits, &self.tasks.blocked);
             if now < timeout_at {
                 self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(timeout_at);
                 continue;
             }
+
             self.actions.push_back(Action::Cancel(id));
             let error = timer.timeout_error(limits);
             self.complete_task(id, TaskOutcome::Handled(Err(error)), now);
@@ -435,6 +455,7 @@ impl Scheduler {
     fn admit(&mut self, reader: ReaderId, now: Instant) {
         let Some(state) = self.readers.get_mut(reader) else { return };
         state.work.copy_old_records(now);
+
         while state.work.window.has_polled()
             && state.work.has_room(self.rules.waiting_limit)
             && state.is_reading()
@@ -454,35 +475,43 @@ impl Scheduler {
         let Some(state) = self.readers.get_mut(reader) else { return };
         let is_reading = state.is_reading();
         let work = &mut state.work;
-        self.actions
-            .extend(work.window.take_advance().map(|position| Action::Store(reader, position)));
+        if let Some(position) = work.window.take_advance() {
+            self.actions.push_back(Action::Store(reader, position));
+        }
+
         let wants_records = !self.queues.ready.has_enough(reader)
             && is_reading
             && work.has_room(self.rules.waiting_limit);
-        if wants_records
-            && !work.window.has_polled()
-            && !std::mem::replace(&mut work.is_polling, true)
-        {
+        if wants_records && !work.window.has_polled() && !work.is_polling {
+            work.is_polling = true;
             self.actions.push_back(Action::Poll(reader));
         }
     }
 
     fn advance_drain(&mut self, reader: ReaderId, now: Instant) {
         let Some(state) = self.readers.get_mut(reader) else { return };
+        let Some(deadline) = state.drain_deadline() else { return };
         let partition = &state.partition;
         let work = &state.work;
         let is_drained = work.running == 0 && work.window.first() >= work.drain_limit();
-        if state.drain_deadline().is_some_and(|deadline| is_drained || now >= deadline) {
-            if work.window.first() < work.started_until {
-                let offset = work.window.oldest().map(|job| job.record.offset);
-                let redelivered = work.window.first().count_until(work.started_until);
-                let finished = work.window.len() - work.unfinished;
-                tracing::warn!(%partition, offset, "the drain ended at an unfinished record: {redelivered} records will be \
-                    redelivered, of which {finished} were already finished");
-            }
-            self.readers.end_drain(reader, now);
-            self.cancel_work(reader);
+        if !is_drained && now < deadline {
+            return;
         }
+
+        if work.window.first() < work.started_until {
+            let offset = work.window.oldest().map(|job| job.record.offset);
+            let redelivered = work.window.first().count_until(work.started_until);
+            let finished = work.window.len() - work.unfinished;
+            tracing::warn!(
+                %partition,
+                offset,
+                "the drain ended at an unfinished record: {redelivered} records will be \
+                 redelivered, of which {finished} were already finished"
+            );
+        }
+
+        self.readers.end_drain(reader, now);
+        self.cancel_work(reader);
     }
 
     pub(super) fn next_action(&mut self) -> Option<Action> {
@@ -491,12 +520,16 @@ impl Scheduler {
 
     /// Returns when [`advance`](Self::advance) must be called at the latest.
     pub(super) fn next_timeout(&self, now: Instant) -> Instant {
-        let retry_at = self.queues.delayed.peek().map(|Reverse((at, ..))| *at);
-        let probe_at = Some(self.policy.breaker.next_call_at()).filter(|at| *at > now);
-        retry_at
-            .into_iter()
-            .chain(probe_at)
-            .fold(self.tasks.first_timeout_at.min(self.readers.next_timeout()), Instant::min)
+        let mut due_at = self.tasks.first_timeout_at.min(self.readers.next_timeout());
+        if let Some(Reverse(delayed)) = self.queues.delayed.peek() {
+            due_at = due_at.min(delayed.retry_at);
+        }
+
+        let probe_at = self.policy.breaker.next_call_at();
+        if probe_at > now {
+            due_at = due_at.min(probe_at);
+        }
+        due_at
     }
 
     pub(super) fn is_breaker_open(&self) -> bool {
@@ -512,6 +545,7 @@ impl Scheduler {
             counts.oldest_admitted_at =
                 counts.oldest_admitted_at.into_iter().chain(admitted_at).min();
         }
+
         // Only a success closes the breaker. A member whose records have moved to another one has
         // nothing to try, and is not unhealthy.
         counts.is_breaker_open = self.is_breaker_open() && counts.unfinished > 0;

@@ -1,4 +1,5 @@
-//! [`HandlerSettings`]: the settings for retries, timeouts, dead letters and drains, and the start and end of a run.
+//! [`HandlerSettings`]: the settings for retries, timeouts, dead letters and drains, and the start
+//! and end of a run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,6 +60,7 @@ impl HandlerSettings {
     ) -> Result<CommitRules> {
         control.clock.process.check()?;
         let config = control.handle.config();
+
         let own = [
             ("attempts", self.retry.attempts == 0),
             ("handler_timeout", self.handler_timeout == Some(Duration::ZERO)),
@@ -68,6 +70,7 @@ impl HandlerSettings {
         if let Some((name, _)) = zeros.find(|(_, is_zero)| *is_zero) {
             return Err(Error::config(format!("`{name}` of a processor must be more than 0")));
         }
+
         let drain_max = config.max_poll_interval / DRAIN_SHARE;
         let drain_timeout = self.drain_timeout.unwrap_or(DRAIN_TIMEOUT.min(drain_max));
         if drain_timeout > drain_max {
@@ -76,15 +79,15 @@ impl HandlerSettings {
                  `max.poll.interval.ms` ({drain_max:?}): lower it, or raise that setting"
             )));
         }
-        if self
-            .dead_letters
-            .as_ref()
-            .is_some_and(|topic| topic.producer.shared.config().acks == Acks::None)
+
+        if let Some(topic) = &self.dead_letters
+            && topic.producer.shared.config().acks == Acks::None
         {
             return Err(Error::config(
                 "dead letters need an acknowledgement: use a producer with `acks=all`",
             ));
         }
+
         Ok(CommitRules {
             drain_timeout,
             commit_timeout: COMMIT_TIMEOUT,
@@ -118,6 +121,7 @@ impl HandlerSettings {
                 None => Ok(()),
             }
         };
+
         #[cfg_attr(
             not(feature = "simulation"),
             expect(unused_mut, reason = "only a simulation changes it")

@@ -1,4 +1,5 @@
-//! [`HandlerSpans`]: a span for each call of a handler, by OpenTelemetry's semantic conventions for Kafka.
+//! [`HandlerSpans`]: a span for each call of a handler, by OpenTelemetry's semantic conventions for
+//! Kafka.
 
 use std::sync::Arc;
 
@@ -49,6 +50,7 @@ impl HandlerSpans {
             .value
             .is_none()
             .then(|| KeyValue::new("messaging.kafka.message.tombstone", true));
+
         let parent = record.trace_context();
         let sender = Some(parent.span().span_context().clone())
             .filter(opentelemetry::trace::SpanContext::is_valid);
@@ -72,6 +74,7 @@ impl HandlerSpans {
             .with_kind(SpanKind::Consumer)
             .with_attributes(self.common.iter().cloned().chain([count]))
             .start_with_context(&self.tracer, &root);
+
         if span.is_recording() {
             if let Some(first) = records.first()
                 && records.iter().all(|record| record.topic == first.topic)
@@ -89,6 +92,7 @@ impl HandlerSpans {
                 }
             }
         }
+
         HandlerSpan { context: root.with_span(span), error: Some(("cancelled", String::new())) }
     }
 }

@@ -76,12 +76,22 @@ impl Wake for IndexWaker {
         if self.is_queued.swap(true, Ordering::AcqRel) {
             return;
         }
+
         let mut woken = lock(&self.woken);
         woken.indexes.push_back(self.index);
         let task = woken.task.take();
         drop(woken);
-        task.into_iter().for_each(Waker::wake);
+        if let Some(task) = task {
+            task.wake();
+        }
     }
+}
+
+/// The waker of one index, and the state behind it.
+#[derive(Debug)]
+struct WakerSlot {
+    shared: Arc<IndexWaker>,
+    waker: Waker,
 }
 
 /// A waker for each index, so that a task polls only what was woken. An index may be woken for its
@@ -89,7 +99,7 @@ impl Wake for IndexWaker {
 #[derive(Debug, Default)]
 pub(super) struct WakeQueue {
     woken: Arc<Mutex<WokenIndexes>>,
-    wakers: Vec<(Arc<IndexWaker>, Waker)>,
+    wakers: Vec<WakerSlot>,
 }
 
 impl WakeQueue {
@@ -97,9 +107,9 @@ impl WakeQueue {
         for index in self.wakers.len()..=index {
             let is_queued = AtomicBool::new(false);
             let shared = Arc::new(IndexWaker { index, is_queued, woken: Arc::clone(&self.woken) });
-            self.wakers.push((Arc::clone(&shared), Waker::from(shared)));
+            self.wakers.push(WakerSlot { shared: Arc::clone(&shared), waker: Waker::from(shared) });
         }
-        &self.wakers[index].1
+        &self.wakers[index].waker
     }
 
     /// Returns the index that was woken first. If there is none, the next one wakes the task.
@@ -110,9 +120,10 @@ impl WakeQueue {
             return None;
         };
         drop(woken);
-        // A swap, so that the poll sees all that was written before a wake that has found the flag
-        // set.
-        self.wakers[index].0.is_queued.swap(false, Ordering::AcqRel);
+
+        // This is a swap and not a store, so that the following poll sees everything that was
+        // written before a wake which found the flag already set.
+        self.wakers[index].shared.is_queued.swap(false, Ordering::AcqRel);
         Some(index)
     }
 }
@@ -138,6 +149,7 @@ impl<F: Future> TaskPool<F> {
             self.futures.resize_with(index + 1, || Box::pin(None));
             self.waits.resize_with(index + 1, || None);
         }
+
         // The previous future may have passed a wait on to another task. That wait must not count
         // for this one.
         self.waits[index].take_if(|waits| waits.cause() != WaitCause::OwnWork);
@@ -154,11 +166,9 @@ impl<F: Future> TaskPool<F> {
     pub(super) fn poll(&mut self, index: usize) -> Option<F::Output> {
         let mut cx = Context::from_waker(self.wakes.waker(index));
         let future = self.futures[index].as_mut().as_pin_mut()?;
-        let Poll::Ready(output) =
-            OpenWaits::collect(&mut self.waits[index], || future.poll(&mut cx))
-        else {
-            return None;
-        };
+        let polled = OpenWaits::collect(&mut self.waits[index], || future.poll(&mut cx));
+        let Poll::Ready(output) = polled else { return None };
+
         self.cancel(index);
         Some(output)
     }

@@ -53,6 +53,7 @@ impl<'a> BatchLoop<'a> {
         let group_id = self.readers.control.group_metadata().group_id;
         #[cfg(feature = "opentelemetry")]
         let spans = crate::processor::span::HandlerSpans::new(&self.readers.control);
+
         loop {
             let call = match poll_fn(|cx| self.poll_next_call(cx, shutdown.as_mut())).await {
                 ControlFlow::Continue(call) => call,
@@ -64,8 +65,10 @@ impl<'a> BatchLoop<'a> {
                 let letter =
                     DeadLetter { record: record.clone(), attempts, message: message.to_owned() };
                 let write = async {
-                    let written = settings.write_dead_letter(&letter, &group_id).await;
-                    written.map_or_else(BatchOutcome::NotWritten, |()| BatchOutcome::Finished)
+                    match settings.write_dead_letter(&letter, &group_id).await {
+                        Ok(()) => BatchOutcome::Finished,
+                        Err(error) => BatchOutcome::NotWritten(error),
+                    }
                 };
                 self.run_call(write, NO_LIMITS, shutdown.as_mut()).await
             } else {
@@ -84,6 +87,7 @@ impl<'a> BatchLoop<'a> {
                 };
                 self.run_call(handled, limits, shutdown.as_mut()).await
             };
+
             let now = self.readers.now();
             self.readers.watch.end_call(TASK, now);
             self.batcher.complete_call(call, outcome, now);
@@ -113,6 +117,7 @@ impl<'a> BatchLoop<'a> {
         if let Some(result) = self.batcher.result() {
             return Poll::Ready(ControlFlow::Break(result));
         }
+
         let now = self.readers.now();
         let handle = &self.readers.control.handle;
         // After a freeze of the process, no call starts until the coordinator has confirmed the
@@ -125,6 +130,7 @@ impl<'a> BatchLoop<'a> {
         } else if handle.poll_readable(cx, now).is_ready() {
             cx.waker().wake_by_ref();
         }
+
         self.readers.wake_at(cx, self.batcher.next_timeout(now));
         Poll::Pending
     }
@@ -144,6 +150,7 @@ impl<'a> BatchLoop<'a> {
         if let Some(outcome) = pool.start(TASK, call) {
             return outcome;
         }
+
         let first_poll = began_at..self.readers.now();
         self.readers.watch.end_poll(TASK, pool.wait_cause(TASK), first_poll.end);
         timer.note_poll(&first_poll, pool.take_call_end(TASK), pool.wait_cause(TASK), &mut blocked);
@@ -153,11 +160,13 @@ impl<'a> BatchLoop<'a> {
             if self.turn(cx, shutdown.as_mut()) {
                 return Poll::Ready(BatchOutcome::Cancelled);
             }
+
             began_at = self.readers.now();
             let mut needs_poll = began_at >= timer.timeout_at(limits, &blocked);
             while pool.next_woken(cx).is_some() {
                 needs_poll = true;
             }
+
             if needs_poll {
                 timer.grant_grace(limits, &blocked, began_at);
                 self.readers.watch.begin_poll(TASK, began_at);
@@ -167,28 +176,20 @@ impl<'a> BatchLoop<'a> {
 
                 let poll = began_at..self.readers.now();
                 self.readers.watch.end_poll(TASK, pool.wait_cause(TASK), poll.end);
-                timer.note_poll(
-                    &poll,
-                    pool.take_call_end(TASK),
-                    pool.wait_cause(TASK),
-                    &mut blocked,
-                );
+                let call_end = pool.take_call_end(TASK);
+                timer.note_poll(&poll, call_end, pool.wait_cause(TASK), &mut blocked);
                 if poll.end >= timer.timeout_at(limits, &blocked) {
-                    let error = timer.timeout_error(limits);
-                    return Poll::Ready(if error.is_unavailable() {
-                        BatchOutcome::DependencyTimedOut(error.to_string())
-                    } else {
-                        BatchOutcome::Failed(error.origin(), error.to_string())
-                    });
+                    return Poll::Ready(timeout_outcome(&timer.timeout_error(limits)));
                 }
             }
-            self.readers.wake_at(
-                cx,
-                self.batcher.next_timeout(began_at).min(timer.timeout_at(limits, &blocked)),
-            );
+
+            let due_at =
+                self.batcher.next_timeout(began_at).min(timer.timeout_at(limits, &blocked));
+            self.readers.wake_at(cx, due_at);
             Poll::Pending
         })
         .await;
+
         pool.cancel(TASK);
         outcome
     }
@@ -202,11 +203,13 @@ impl<'a> BatchLoop<'a> {
             }
             self.batcher.handle_event(event, self.readers.now());
         }
+
         let now = self.readers.now();
         self.readers.watch.note_turn(now);
         if self.advance(cx, now) {
             return true;
         }
+
         // The readers take turns, with one poll each, so that a partition with a backlog does not
         // keep the others out of the batch.
         let mut has_polled = false;
@@ -217,15 +220,14 @@ impl<'a> BatchLoop<'a> {
                 && let Some(polled) = self.readers.poll_records(id)
             {
                 self.readers.poll_again(id);
-                self.batcher.add_records(
-                    id,
-                    polled.map(|records| PollCursor { records, cursor: Cursor::default() }),
-                    now,
-                );
+                let polled =
+                    polled.map(|records| PollCursor { records, cursor: Cursor::default() });
+                self.batcher.add_records(id, polled, now);
                 self.run_actions(cx);
                 has_polled = true;
             }
         }
+
         has_polled && self.advance(cx, now)
     }
 
@@ -246,6 +248,15 @@ impl<'a> BatchLoop<'a> {
             }
         }
         false
+    }
+}
+
+/// Returns the outcome of a call that is dropped at its timeout.
+fn timeout_outcome(error: &HandlerError) -> BatchOutcome {
+    if error.is_unavailable() {
+        BatchOutcome::DependencyTimedOut(error.to_string())
+    } else {
+        BatchOutcome::Failed(error.origin(), error.to_string())
     }
 }
 

@@ -223,6 +223,7 @@ impl BatchProcessor {
             &control,
             &[("max_records", limits.max_records), ("max_bytes", limits.max_bytes)],
         )?;
+
         let watch = Arc::clone(control.handle.processor_watch());
         let policy = FailurePolicy::new(
             settings.failure_rules(),

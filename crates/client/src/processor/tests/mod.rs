@@ -153,7 +153,7 @@ impl Play {
                         self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), self.now);
                     }
                     Action::Reader(ReaderAction::CommitLast(_)) => {
-                        self.committing = Some(self.stored)
+                        self.committing = Some(self.stored);
                     }
                     Action::Reader(ReaderAction::Release(_)) => self.is_released = true,
                 }

@@ -160,7 +160,7 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
             match action {
                 Action::Cancel(task) => self.running.retain(|(_, other), _| *other != task.0),
                 Action::Store(reader, position) => {
-                    _ = self.stored.insert(reader.0, position.offset)
+                    _ = self.stored.insert(reader.0, position.offset);
                 }
                 Action::Reader(ReaderAction::Commit) => {
                     self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), now);
