@@ -163,6 +163,7 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         let (config, channels) = self.settings.finish()?;
         config.validate()?;
         let mut producer = Producer::start(config, channels)?;
+
         let Extensions { partitioner, interceptors } = &self.extensions;
         if !interceptors.is_empty() {
             producer.shared.accumulator().set_observer(Arc::new(interceptors.clone()));
@@ -199,6 +200,7 @@ impl Producer {
             ProducerEngine::new(config, clock.machine.random_seed(), clock.now());
         let append_clock = Arc::clone(&clock);
         shared.accumulator().set_clock(move || append_clock.now());
+
         let signal = Arc::clone(shared.signal());
         let driver = driver::spawn(
             "milena-producer",

@@ -1,4 +1,5 @@
-//! [`Producer`]: `send` queues a record, and its [`Delivery`] returns the record's partition and offset.
+//! [`Producer`]: `send` queues a record, and its [`Delivery`] returns the record's partition and
+//! offset.
 
 use std::sync::Arc;
 use std::task::Poll;
@@ -92,6 +93,7 @@ impl Drop for CloseOnDrop {
         if self.clock.process.is_forked() {
             return;
         }
+
         let records = self.shared.accumulator().incomplete_records();
         if records > 0 && self.shared.transactions().is_none() && !self.shared.client().is_closing()
         {
@@ -101,6 +103,7 @@ impl Drop for CloseOnDrop {
                  now. Close the producer to wait for them"
             );
         }
+
         self.shared.begin_close(self.clock.now() + self.shared.config().delivery_timeout);
     }
 }
@@ -185,10 +188,12 @@ impl Producer {
     /// The record was not queued. [`ErrorKind`] is the reason.
     pub async fn send(&self, record: Record<'_>) -> Result<Delivery> {
         self.clock.process.check()?;
+
         let mut choice = PartitionChoice::default();
         if let Some(delivery) = self.append_to_open(&record, &mut choice) {
             return Ok(delivery);
         }
+
         // Boxed, so that the future of the common case stays small and fast.
         let queued = Box::pin(self.send_slowly(record, choice)).await;
         queued
@@ -205,6 +210,7 @@ impl Producer {
     /// a broker returned. In all these cases, the producer requests the metadata again.
     pub fn try_send(&self, record: Record<'_>) -> Result<Delivery> {
         self.clock.process.check()?;
+
         let mut choice = PartitionChoice::default();
         if let Some(delivery) = self.append_to_open(&record, &mut choice) {
             return Ok(delivery);
@@ -223,6 +229,7 @@ impl Producer {
         self.clock.process.check()?;
         let headers = self.intercept(&record);
         let record = with_headers(record, headers.as_ref());
+
         let now = self.clock.now();
         let created_at = Instant::ORIGIN + (now - Instant::ORIGIN).saturating_sub(age);
         match self.append(&record, &mut choice, created_at, None)? {
@@ -245,7 +252,11 @@ impl Producer {
             Poll::Ready(Err(error)) => Some(error),
             _ => wait.last_error(metadata, now),
         };
-        error.map_or_else(would_block, |error| Error::of_metadata(&error, &metadata.view()))
+
+        match error {
+            Some(error) => Error::of_metadata(&error, &metadata.view()),
+            None => would_block(),
+        }
     }
 
     /// Queues records in order, and returns their deliveries. Waits like [`send`](Self::send). If
@@ -310,6 +321,7 @@ impl Producer {
         if self.clock.process.is_forked() {
             return Err(fork_error(true));
         }
+
         let _timer = self.meter().time(SensorId::FlushTime);
         let _mark = WaitMark::for_producer();
         // This waits for whole batches, and so also for records that join an open batch after the
@@ -328,9 +340,11 @@ impl Producer {
         if self.clock.process.is_forked() {
             return Err(fork_error(true));
         }
+
         self.shared.begin_close(self.clock.now() + timeout);
         let flush = self.shared.flush();
         self.driver.ended().await;
+
         // Do not add the two counts, because a record can be in both.
         let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
         let failed = failures.reduce(|one, other| {
@@ -340,7 +354,10 @@ impl Producer {
                 ..std::cmp::max_by_key(one, other, |failed| failed.records)
             }
         });
-        failed.map_or(Ok(()), |failed| Err(Error::from(failed)))
+        match failed {
+            Some(failed) => Err(Error::from(failed)),
+            None => Ok(()),
+        }
     }
 
     /// Returns a snapshot of the metrics. docs/metrics.md lists them.
@@ -385,17 +402,17 @@ impl Producer {
         if crate::trace_context::is_active() {
             return None;
         }
+
         let view = self.shared.metadata().view();
         let topic = view.cluster.topic(record.topic)?;
         if let Some(extensions) = &self.extensions {
             // Interceptors must be called once per record, so only the slow path calls them.
-            let is_intercepted = !extensions.interceptors.is_empty();
-            return if is_intercepted {
-                None
-            } else {
-                self.append_placed(&extensions.place(record, topic, choice), topic)
-            };
+            if !extensions.interceptors.is_empty() {
+                return None;
+            }
+            return self.append_placed(&extensions.place(record, topic, choice), topic);
         }
+
         self.append_placed(record, topic)
     }
 
@@ -417,16 +434,17 @@ impl Producer {
     ) -> Result<Option<Append>> {
         let view = self.shared.metadata().view();
         let Some(topic) = view.cluster.topic(record.topic) else { return Ok(None) };
-        let record = self
-            .extensions
-            .as_ref()
-            .map_or(*record, |extensions| extensions.place(record, topic, choice));
+        let record = match &self.extensions {
+            Some(extensions) => extensions.place(record, topic, choice),
+            None => *record,
+        };
+
         // The partition may be newer than the metadata, so the caller waits for newer metadata.
-        if topic.partitions.is_empty()
-            || record.partition.is_some_and(|p| topic.partition(p).is_none())
-        {
+        let is_unknown_partition = record.partition.is_some_and(|id| topic.partition(id).is_none());
+        if topic.partitions.is_empty() || is_unknown_partition {
             return Ok(None);
         }
+
         let timestamp = record.timestamp.unwrap_or_else(|| self.clock.wall_millis(now));
         Ok(Some(self.shared.accumulator().append_up_to(
             self.max_record_size,
@@ -438,6 +456,8 @@ impl Producer {
         )?))
     }
 
+    /// The slow path of `send`. It waits for metadata and memory until the record is appended, or
+    /// until max.block.ms has passed.
     async fn send_slowly(
         &self,
         record: Record<'_>,
@@ -448,6 +468,7 @@ impl Producer {
         let started = self.clock.now();
         let deadline = started + self.max_block;
         let mut blocked = self.append(&record, &mut choice, started, None)?;
+
         loop {
             let memory = match blocked {
                 Some(Append::Appended(delivery)) => {
@@ -469,6 +490,7 @@ impl Producer {
                     None
                 }
             };
+
             blocked = self.append(&record, &mut choice, self.clock.now(), memory)?;
         }
     }
@@ -480,11 +502,12 @@ impl Producer {
         let traced = crate::trace_context::inject(record);
         #[cfg(not(feature = "opentelemetry"))]
         let traced = None;
-        match self.extensions.as_ref().filter(|extensions| !extensions.interceptors.is_empty()) {
-            Some(extensions) => {
+
+        match &self.extensions {
+            Some(extensions) if !extensions.interceptors.is_empty() => {
                 Some(extensions.interceptors.headers_of(&with_headers(*record, traced.as_ref())))
             }
-            None => traced,
+            _ => traced,
         }
     }
 
@@ -493,6 +516,7 @@ impl Producer {
         let _mark = WaitMark::for_producer();
         let handle = self.shared.metadata();
         let mut wait = MetadataWait::new(record.topic, record.partition, deadline);
+
         loop {
             let changed = handle.listen();
             if let Poll::Ready(outcome) = wait.poll(handle, self.clock.now()) {

@@ -34,7 +34,8 @@ use crate::process::{Process, fork_error};
 /// # }
 /// ```
 #[derive(Debug)]
-#[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in `Deliveries`"]
+#[must_use = "the record is queued, not delivered: await the `Delivery`, or keep it in \
+              `Deliveries`"]
 pub struct Delivery {
     pub(super) queued: producer::Delivery,
     process: Process,
@@ -81,6 +82,7 @@ impl Future for Delivery {
         if let Some(result) = self.result() {
             return Poll::Ready(result);
         }
+
         let marked = DeliveryWaker::wrap(cx.waker());
         let mut cx = Context::from_waker(marked.as_ref().unwrap_or(cx.waker()));
         let outcome = ready!(Pin::new(&mut self.queued).poll(&mut cx));
@@ -151,6 +153,7 @@ impl Deliveries {
         if self.is_empty() {
             return error;
         }
+
         let cause = PartlyQueued {
             queued: self.len(),
             error: error.clone(),

@@ -86,6 +86,7 @@ impl TransactSession {
                 `isolation.level=read_committed`";
             return Err(Error::new(ErrorKind::Config, text));
         }
+
         let rounds = TransactLoop::new(group, Arc::clone(&producer.handle));
         Ok(Self { consumer, producer, rounds, next_error: None })
     }
@@ -105,6 +106,7 @@ impl TransactSession {
     pub async fn next(&mut self) -> Result<Option<TransactBatch<'_>>> {
         self.consumer.as_ref().clock.process.check()?;
         let Some(polled) = self.poll_batches().await? else { return Ok(None) };
+
         let mut records = Vec::new();
         for outcome in self.rounds.begin(polled, self.consumer.as_ref().clock.now())? {
             match outcome {
@@ -112,6 +114,7 @@ impl TransactSession {
                 Err(error) => self.next_error = Some(error),
             }
         }
+
         Ok(Some(TransactBatch {
             records,
             transaction: Transaction::new(&self.producer),
@@ -122,12 +125,15 @@ impl TransactSession {
     /// Polls between two transactions, and commits the starts of partitions meanwhile.
     async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         loop {
-            if let Some(error) =
-                self.rounds.finish_previous(self.consumer.as_ref().clock.now()).await?
-            {
+            let now = self.consumer.as_ref().clock.now();
+            if let Some(error) = self.rounds.finish_previous(now).await? {
                 return Err(error);
             }
-            self.next_error.take().map_or(Ok(()), Err)?;
+            if let Some(error) = self.next_error.take() {
+                return Err(error);
+            }
+
+            // The poll is interrupted, with the result None, if there is a start to commit.
             let polled = {
                 let mut poll = pin!(self.consumer.poll_batches());
                 poll_fn(|cx| match poll.as_mut().poll(cx) {
@@ -136,6 +142,7 @@ impl TransactSession {
                 })
                 .await
             };
+
             match polled {
                 Some(polled) => return polled,
                 None => self.rounds.commit_starts().await?,
@@ -221,7 +228,9 @@ impl TransactBatch<'_> {
             if stopped.contains(&partition) {
                 return None;
             }
-            stopped.extend(record.is_err().then_some(partition));
+            if record.is_err() {
+                stopped.push(partition);
+            }
             Some(record)
         })
     }
@@ -252,13 +261,19 @@ impl TransactBatch<'_> {
     pub async fn commit(&mut self) -> Result<TransactionOutcome> {
         self.transaction.producer.clock.process.check()?;
         let _timer = self.transaction.producer.meter().time(SensorId::TxnCommitTime);
+
         let span = &self.transaction.span;
         let Some(cause) = self.rounds.commit().instrument(span.clone()).await? else {
             span.record("outcome", "committed");
             return Ok(TransactionOutcome::Committed);
         };
+
         span.record("outcome", "aborted");
-        tracing::warn!(parent: span, %cause, "the transaction was aborted: its records will be redelivered");
+        tracing::warn!(
+            parent: span,
+            %cause,
+            "the transaction was aborted: its records will be redelivered"
+        );
         Ok(TransactionOutcome::Aborted(TransactionError::Abortable(cause).into()))
     }
 }

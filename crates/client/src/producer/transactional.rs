@@ -68,6 +68,7 @@ impl TransactionalProducerBuilder {
         let Some(handle) = producer.shared.transactions().cloned() else {
             return Err(Error::new(ErrorKind::Config, "`transactional.id` is missing or empty"));
         };
+
         let timer = producer.meter().time(SensorId::TxnInitTime);
         handle.init(self.keeps_prepared).await?;
         drop(timer);
@@ -149,6 +150,7 @@ impl TransactionalProducer {
         decided: Option<PreparedTransaction>,
     ) -> Result<PreparedOutcome> {
         self.producer.clock.process.check()?;
+
         let decided = decided
             .map(|decided| ProducerIdentity { id: decided.producer_id, epoch: decided.epoch });
         match self.handle.complete(decided).await? {
@@ -189,14 +191,19 @@ impl TransactionalProducer {
     /// the next producer with this id starts.
     pub async fn close(self, timeout: Duration) -> Result<()> {
         self.producer.clock.process.check()?;
+
         let Producer { shared, clock, driver, .. } = &self.producer;
         let deadline = clock.now() + timeout;
         let ended = shared.client().until(deadline, self.handle.finish_abandoned()).await;
         shared.begin_close(deadline);
         driver.ended().await;
-        let text =
-            || format!("close timed out after {timeout:?} waiting for the end of a transaction");
-        Ok(ended.ok_or_else(|| Error::new(ErrorKind::Timeout, text()))??)
+
+        let Some(result) = ended else {
+            let text =
+                format!("close timed out after {timeout:?} waiting for the end of a transaction");
+            return Err(Error::new(ErrorKind::Timeout, text));
+        };
+        Ok(result?)
     }
 }
 
@@ -363,6 +370,7 @@ impl<'a> Transaction<'a> {
             let text = "`prepare` needs `transaction.two.phase.commit.enable=true`";
             return Err(Error::new(ErrorKind::Config, text));
         }
+
         let _timer = self.producer.meter().time(SensorId::TxnPrepareTime);
         let identity = self.handle.prepare().instrument(self.span.clone()).await?;
         Ok(PreparedTransaction::new(identity.id, identity.epoch))

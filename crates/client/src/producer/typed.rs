@@ -126,6 +126,9 @@ thread_local! {
     static BUFFERS: RefCell<[Vec<u8>; 2]> = const { RefCell::new([Vec::new(), Vec::new()]) };
 }
 
+/// The indexes of the key and the value in a pair of buffers.
+const KEY: usize = 0;
+const VALUE: usize = 1;
 /// The maximum size of a buffer that is kept for the next record.
 const BUFFER_MAX: usize = 1 << 20;
 /// Up to this number, the headers of a record are joined without an allocation.
@@ -160,8 +163,8 @@ impl<V, K> TypedProducer<V, K> {
         V: Serializer<T>,
     {
         let mut parts = take_buffers();
-        serialize(&self.values, record.topic, Part::Value, value, &mut parts[1]).await?;
-        let sent = self.send_parts(record.value(&parts[1].bytes), &parts).await;
+        serialize(&self.values, record.topic, Part::Value, value, &mut parts[VALUE]).await?;
+        let sent = self.send_parts(record.value(&parts[VALUE].bytes), &parts).await;
         keep_buffers(parts);
         sent
     }
@@ -181,10 +184,11 @@ impl<V, K> TypedProducer<V, K> {
         V: Serializer<T>,
     {
         let mut parts = take_buffers();
-        serialize(&self.keys, record.topic, Part::Key, key, &mut parts[0]).await?;
-        serialize(&self.values, record.topic, Part::Value, value, &mut parts[1]).await?;
+        serialize(&self.keys, record.topic, Part::Key, key, &mut parts[KEY]).await?;
+        serialize(&self.values, record.topic, Part::Value, value, &mut parts[VALUE]).await?;
+
         let sent =
-            self.send_parts(record.key(&parts[0].bytes).value(&parts[1].bytes), &parts).await;
+            self.send_parts(record.key(&parts[KEY].bytes).value(&parts[VALUE].bytes), &parts).await;
         keep_buffers(parts);
         sent
     }
@@ -198,9 +202,9 @@ impl<V, K> TypedProducer<V, K> {
         K: Serializer<Q>,
     {
         let mut parts = take_buffers();
-        serialize(&self.keys, record.topic, Part::Key, key, &mut parts[0]).await?;
+        serialize(&self.keys, record.topic, Part::Key, key, &mut parts[KEY]).await?;
         let sent =
-            self.send_parts(Record { value: None, ..record.key(&parts[0].bytes) }, &parts).await;
+            self.send_parts(Record { value: None, ..record.key(&parts[KEY].bytes) }, &parts).await;
         keep_buffers(parts);
         sent
     }
@@ -255,6 +259,8 @@ impl<V, K> TypedProducer<V, K> {
         self.producer.wait_without_linger(delivery).await
     }
 
+    /// Sends a record with the headers that its serialized parts need. It allocates only if an old
+    /// header must be removed, or if there are many headers.
     async fn send_parts(&self, record: Record<'_>, parts: &[Serialized; 2]) -> Result<Delivery> {
         let names = parts.each_ref().map(|part| part.header_name);
         let is_old = |header: &Header<'_>| names.contains(&Some(header.key));
@@ -265,6 +271,7 @@ impl<V, K> TypedProducer<V, K> {
         if !has_old && parts.iter().all(|part| part.header().is_none()) {
             return self.producer.send(record).await;
         }
+
         let added = parts.each_ref().map(Serialized::header);
         if !has_old && record.headers.len() + added.len() <= INLINE_HEADERS {
             let mut headers = [Header { key: "", value: None }; INLINE_HEADERS];
@@ -275,6 +282,7 @@ impl<V, K> TypedProducer<V, K> {
             }
             return self.producer.send(record.headers(&headers[..count])).await;
         }
+
         let headers = replace_headers(&record, parts);
         self.producer
             .send(Record { headers: &[], forwarded_headers: Some(&headers), ..record })
@@ -295,6 +303,7 @@ fn replace_headers(record: &Record<'_>, parts: &[Serialized]) -> Headers {
         .iter()
         .zip(&keys)
         .map(|(header, key)| Header { key, value: header.value.as_deref() });
+
     let mut headers = Vec::from_iter(forwarded.chain(record.headers.iter().copied()));
     headers.retain(|header| parts.iter().all(|part| part.header_name != Some(header.key)));
     headers.extend(parts.iter().filter_map(Serialized::header));
