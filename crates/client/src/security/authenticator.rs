@@ -1,4 +1,5 @@
-//! [`Authenticator`]: runs the mechanism of a login. The core sends its tokens, and passes the broker's replies back.
+//! [`Authenticator`]: runs the mechanism of a login. The core sends its tokens, and passes the
+//! broker's replies back.
 
 use std::sync::Arc;
 
@@ -102,6 +103,7 @@ impl Authenticator {
             #[cfg(feature = "gssapi")]
             LoginState::Gssapi(login) => gssapi(login, host.to_owned(), &mut exchange).await,
         };
+
         let step = match outcome {
             Ok(()) => SaslStep::Done,
             Err(error) => {
@@ -127,8 +129,10 @@ async fn scram(login: &ScramLogin, exchange: &mut SaslExchange) -> SecurityResul
     let hint = (!login.user.is_ascii())
         .then(|| "Apache Kafka refuses SCRAM user names that are not ASCII".to_owned());
     let server_first = exchange.send(SaslToken { hint, ..token(client.first_message()) }).await?;
+
     let challenge = client.handle_server_first(&server_first)?;
     let keys = login.keys(challenge.salt.clone(), challenge.iterations).await?;
+
     let server_final = exchange.send(token(challenge.final_message(&keys))).await?;
     challenge.verify_server_final(&keys, &server_final)
 }
@@ -139,6 +143,8 @@ async fn oauthbearer(tokens: &TokenCache, exchange: &mut SaslExchange) -> Securi
     if reply.is_empty() {
         return Ok(());
     }
+
+    // A reply that is not empty is an error, which the client must acknowledge (RFC 7628).
     tokens.note_refusal(&current);
     let status = oauthbearer::error_status(&reply).unwrap_or_default();
     let reason = format!("the broker rejected the token with the status `{status:.100}`");
@@ -155,6 +161,7 @@ async fn gssapi(
 ) -> SecurityResult<()> {
     let mut login = SharedKerberosLogin::clone(login).lock_owned().await;
     let (mut client, request) = super::unblock(move || login.start(&host)).await?;
+
     client.verify_server(&exchange.send(token(request)).await?)?;
     let offer = exchange.send(token(SecretBytes::default())).await?;
     exchange

@@ -57,6 +57,7 @@ async fn load_default() -> Result<AwsCredentials, BoxError> {
                 .into(),
         );
     };
+
     let session_token = variable("AWS_SESSION_TOKEN").map(Secret::new);
     Ok(AwsCredentials(AwsKeys { session_token, ..AwsCredentials::new(id, key).0 }))
 }
@@ -78,6 +79,7 @@ async fn load_default() -> Result<AwsCredentials, BoxError> {
             builder.tls_provider(tls::Provider::Rustls(CryptoMode::Ring)).build(),
         )
     });
+
     let config =
         aws_config::defaults(aws_config::BehaviorVersion::latest()).http_client(http).load().await;
     let found = config
@@ -85,6 +87,7 @@ async fn load_default() -> Result<AwsCredentials, BoxError> {
         .ok_or("the AWS SDK has no provider")?
         .provide_credentials()
         .await?;
+
     Ok(AwsCredentials(AwsKeys {
         session_token: found.session_token().map(Secret::from),
         expires_at: found.expiry(),
@@ -133,6 +136,7 @@ pub(super) fn msk_tokens(
             SecurityError::new("bootstrap.servers does not contain the AWS region: set AWS_REGION")
                 .with_api_advice("Or use `Sasl::aws_msk_iam_in`.")
         })?;
+
     Ok(AnyProvider::new((credentials, region), |source| async move {
         let (credentials, region) = &*source;
         credentials.fetch().await?.0.msk_token(region, SystemTime::now()).map(Token::of)

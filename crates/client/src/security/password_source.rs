@@ -1,4 +1,5 @@
-//! [`PasswordSource`]: reads a password such as `${file:/run/secrets/kafka}` again after a failed login (behaviour security_71).
+//! [`PasswordSource`]: reads a password such as `${file:/run/secrets/kafka}` again after a failed
+//! login (behaviour security_71).
 //!
 //! Kubernetes rotates a secret by replacing its file. The file is not read before every login,
 //! because the new password may arrive there before the brokers know it, while the old one still

@@ -135,6 +135,7 @@ impl Sasl {
                 self.mechanism()
             ))));
         };
+
         let login = match &**shared.load() {
             PasswordLogin::Plain(_) => PasswordLogin::plain(user, password),
             PasswordLogin::Scram(old) => {
@@ -273,6 +274,7 @@ impl ScramLogin {
         {
             return Ok(Arc::clone(&derived.keys));
         }
+
         let hash = self.hash;
         let password = self.password.clone();
         unblock(move || {

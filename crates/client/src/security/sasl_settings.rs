@@ -69,6 +69,7 @@ pub(super) fn sasl(values: &SettingValues) -> SecurityResult<Sasl> {
     let options = &mut module.options;
     // Java accepts `serviceName` in all login modules, and many files for PLAIN have it.
     let service = take(options, "serviceName");
+
     let (sasl, known_options) = match mechanism {
         Mechanism::Plain => {
             let (user, password) = user_and_password(options, mechanism)?;
@@ -104,7 +105,9 @@ pub(super) fn sasl(values: &SettingValues) -> SecurityResult<Sasl> {
             )
         }
     };
-    module.reject_other_options(known_options).map(|()| sasl)
+
+    module.reject_other_options(known_options)?;
+    Ok(sasl)
 }
 
 fn has_msk_mechanism(values: &SettingValues) -> bool {
@@ -119,6 +122,7 @@ fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<
             "{credentials} for sasl.mechanism={name}: set the right sasl.mechanism"
         )))
     };
+
     let mut module = LoginModule::default();
     for (key, option) in SHORT_FORM.into_iter().filter(|(key, _)| values.text(key).is_some()) {
         if values.text(JAAS_CONFIG).is_some() {
@@ -131,6 +135,7 @@ fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<
         }
         module.options.insert(option.to_owned(), values.0[key].clone());
     }
+
     if let Some(text) = values.text(JAAS_CONFIG) {
         module = LoginModule::parse(text)?;
         let expected =
@@ -154,12 +159,16 @@ fn user_and_password(
     options: &mut JaasOptions,
     mechanism: Mechanism,
 ) -> SecurityResult<(String, String)> {
-    take(options, "username").and_then(|user| Some((user, take(options, "password")?))).ok_or_else(|| {
-        SecurityError::new(format!(
-            "{mechanism} needs `username` and `password` in {JAAS_CONFIG}, or sasl.username and \
-             sasl.password"
-        ))
-    })
+    if let Some(user) = take(options, "username")
+        && let Some(password) = take(options, "password")
+    {
+        return Ok((user, password));
+    }
+
+    Err(SecurityError::new(format!(
+        "{mechanism} needs `username` and `password` in {JAAS_CONFIG}, or sasl.username and \
+         sasl.password"
+    )))
 }
 
 #[cfg(feature = "gssapi")]
@@ -170,6 +179,7 @@ fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<
             sasl.mechanism",
         )
     })?;
+
     let mut login = milena_security::login::KerberosLogin::new(service.to_owned());
     let uses_keytab = take_flag(options, "useKeyTab");
     login.keytab = take(options, "keyTab").filter(|_| uses_keytab).map(Into::into);
@@ -180,6 +190,7 @@ fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<
             "useKeyTab in {JAAS_CONFIG} needs keyTab and principal"
         )));
     }
+
     // Accept and ignore these options. The client never prompts, reads its files again for each
     // ticket, and uses the cache if it has no keytab.
     for implied in [

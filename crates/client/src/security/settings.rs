@@ -1,4 +1,5 @@
-//! [`SecuritySettings`]: combines settings such as `ssl.*` and `sasl.*` with the [`Tls`] and [`Sasl`] values given in code.
+//! [`SecuritySettings`]: combines settings such as `ssl.*` and `sasl.*` with the [`Tls`] and
+//! [`Sasl`] values given in code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,45 +84,45 @@ impl SecuritySettings {
         let protocol = self.protocol()?;
         let Self { tls, sasl, values, unresolved, bootstrap } = self;
         check_schemes(&bootstrap, protocol)?;
+
         let mut tls = tls.unwrap_or_default();
         for (key, value) in &values.0 {
             tls.settings.set(key, value.expose())?;
         }
+
         sasl_settings::check_classes(&values)?;
         let schedule = oauth_settings::schedule(&values)?;
-        let sasl = match (sasl, sasl_settings::mechanism(&values)?) {
-            (Some(sasl), named) => {
-                let other_mechanism =
-                    named.filter(|named| *named != sasl.mechanism()).map(|_| "sasl.mechanism");
-                if let Some(key) = other_mechanism.or(sasl_settings::credentials_key(&values)) {
-                    return Err(SecurityError::new(format!(
-                        "{key} contradicts `ClientConfig::sasl`: remove one"
-                    )));
-                }
+        let named_mechanism = sasl_settings::mechanism(&values)?;
+        let sasl = match sasl {
+            Some(sasl) => {
+                check_no_contradiction(&sasl, named_mechanism, &values)?;
                 Some(sasl)
             }
-            (None, _) => protocol.has_sasl().then(|| sasl_settings::sasl(&values)).transpose()?,
+            None if protocol.has_sasl() => Some(sasl_settings::sasl(&values)?),
+            None => None,
         };
+
         let password_source = PasswordSource::new(unresolved, values);
-        let security = Security {
-            mechanism: sasl.as_ref().map(Sasl::mechanism),
-            authenticator: sasl
-                .map(|sasl| {
-                    Authenticator::new(sasl, password_source, schedule, &bootstrap).map(Arc::new)
-                })
-                .transpose()?,
-            tls: protocol.has_tls().then(|| TlsConfigSource::load(tls)).transpose()?,
+        let mechanism = sasl.as_ref().map(Sasl::mechanism);
+        let authenticator = match sasl {
+            Some(sasl) => {
+                Some(Arc::new(Authenticator::new(sasl, password_source, schedule, &bootstrap)?))
+            }
+            None => None,
         };
-        if let Some(mechanism) = security
-            .mechanism
-            .filter(|mechanism| !protocol.has_tls() && *mechanism != Mechanism::Gssapi)
+        let tls = if protocol.has_tls() { Some(TlsConfigSource::load(tls)?) } else { None };
+
+        // Kerberos sends neither a password nor a reusable token.
+        if let Some(mechanism) = mechanism
+            && mechanism != Mechanism::Gssapi
+            && !protocol.has_tls()
         {
             tracing::warn!(
                 "the {mechanism} login is not encrypted: use security.protocol=SASL_SSL to \
                  protect the credentials"
             );
         }
-        Ok(security)
+        Ok(Security { tls, authenticator, mechanism })
     }
 
     /// Returns security.protocol, or else the protocol that follows from `tls` and `sasl`.
@@ -131,15 +132,15 @@ impl SecuritySettings {
             .values
             .parse("security.protocol", |name| name.parse().map_err(SecurityError::new))?;
         let protocol = named.unwrap_or(implied);
-        if (implied.has_tls() && !protocol.has_tls())
-            || (implied.has_sasl() && !protocol.has_sasl())
-        {
+        if is_weaker(protocol, implied) {
             let text = format!(
                 "security.protocol={protocol} contradicts `ClientConfig::tls` or \
                  `ClientConfig::sasl`: remove it"
             );
             return Err(SecurityError::new(text));
         }
+
+        // Look for settings of TLS or SASL that this protocol would ignore.
         let store =
             STORES.into_iter().find(|key| !protocol.has_tls() && self.values.text(key).is_some());
         let credentials =
@@ -149,7 +150,7 @@ impl SecuritySettings {
             // Only warn, because files often keep such settings while their protocol changes
             // between environments.
             (Some(key), Some(_)) => {
-                tracing::warn!("{key} has no effect with security.protocol={protocol}")
+                tracing::warn!("{key} has no effect with security.protocol={protocol}");
             }
             (Some(key), None) => {
                 let advice =
@@ -163,12 +164,33 @@ impl SecuritySettings {
     }
 }
 
+/// Whether `protocol` lacks the TLS or the SASL that `expected` has.
+fn is_weaker(protocol: SecurityProtocol, expected: SecurityProtocol) -> bool {
+    (expected.has_tls() && !protocol.has_tls()) || (expected.has_sasl() && !protocol.has_sasl())
+}
+
+/// Refuses settings that name another mechanism or other credentials than the program's [`Sasl`].
+fn check_no_contradiction(
+    sasl: &Sasl,
+    named_mechanism: Option<Mechanism>,
+    values: &SettingValues,
+) -> SecurityResult<()> {
+    let key = if named_mechanism.is_some_and(|named| named != sasl.mechanism()) {
+        "sasl.mechanism"
+    } else if let Some(key) = sasl_settings::credentials_key(values) {
+        key
+    } else {
+        return Ok(());
+    };
+    Err(SecurityError::new(format!("{key} contradicts `ClientConfig::sasl`: remove one")))
+}
+
 /// Refuses an address such as `SSL://host:9093` if the connection would have less protection than
 /// the address names.
 fn check_schemes(bootstrap: &str, protocol: SecurityProtocol) -> SecurityResult<()> {
     let schemes = bootstrap.split(',').filter_map(|address| address.split_once("://"));
     for named in schemes.filter_map(|(scheme, _)| scheme.parse::<SecurityProtocol>().ok()) {
-        if (named.has_tls() && !protocol.has_tls()) || (named.has_sasl() && !protocol.has_sasl()) {
+        if is_weaker(protocol, named) {
             return Err(SecurityError::new(format!(
                 "bootstrap.servers has `{named}://`, but security.protocol is {protocol}: set \
                  security.protocol={named}"

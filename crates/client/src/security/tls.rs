@@ -199,7 +199,11 @@ impl TlsConfigSource {
     pub(super) fn load(tls: Tls) -> SecurityResult<Self> {
         let inputs = tls.read_inputs();
         tls.check_own_config(&inputs.settings)?;
-        let config = tls.own_config.clone().map_or_else(|| inputs.settings.client_config(), Ok)?;
+        let config = match &tls.own_config {
+            Some(config) => Arc::clone(config),
+            None => inputs.settings.client_config()?,
+        };
+
         if tls.settings.accepts_any_certificate {
             tracing::warn!(
                 "the certificates of brokers are not checked: an attacker can act as a broker"
@@ -210,6 +214,7 @@ impl TlsConfigSource {
                  is accepted for each broker"
             );
         }
+
         Ok(Self(Arc::new(Mutex::new(LoadedTls { tls, inputs, config }))))
     }
 

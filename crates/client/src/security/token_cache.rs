@@ -72,6 +72,7 @@ impl TokenCache {
                 Some(result) => return result,
                 None => {}
             }
+
             // This cannot fail, because `self` has the sender.
             let _ = updates.changed().await;
         }
@@ -91,6 +92,9 @@ impl TokenCache {
             let token = self.fetch_until_success().await;
             let lifetime = token.remaining_lifetime().unwrap_or_default().min(LIFETIME_MAX);
             let pause = self.schedule.refresh.refresh_after(lifetime, rand::random());
+
+            // Listen before publishing the token, because `notify_waiters` wakes only existing
+            // listeners, and a broker may refuse the token at once.
             let early_refresh = self.early_refresh.notified();
             self.current.send_replace(Some(Ok(Arc::new(token))));
             let _ = timeout(pause.max(self.schedule.backoff), early_refresh).await;
@@ -101,13 +105,18 @@ impl TokenCache {
         let mut failures = 0_u32;
         let started_at = Instant::now();
         let mut warnings = Warnings::default();
+
         loop {
             let error = match self.fetch().await {
                 Ok(token) => return token,
                 Err(error) => error.context("cannot get a token"),
             };
-            if matches!(&*self.current.borrow(), Some(Ok(token)) if token.remaining_lifetime().is_some())
-            {
+
+            let has_valid_token = match &*self.current.borrow() {
+                Some(Ok(token)) => token.remaining_lifetime().is_some(),
+                _ => false,
+            };
+            if has_valid_token {
                 let since = CoreInstant::ORIGIN;
                 let now = CoreInstant::ORIGIN + started_at.elapsed();
                 let cause = format_args!("{error}; the previous token is still valid");
@@ -115,6 +124,7 @@ impl TokenCache {
             } else if !error.is_retriable() || failures >= SILENT_RETRIES {
                 self.current.send_replace(Some(Err(error)));
             }
+
             let backoff = self.schedule.backoff.saturating_mul(2_u32.saturating_pow(failures));
             sleep(backoff.min(self.schedule.backoff_max)).await;
             failures = failures.saturating_add(1);
@@ -130,6 +140,7 @@ impl TokenCache {
             .map_err(|_| {
                 SecurityError::retriable(format!("the provider did not respond within {limit:?}"))
             })??;
+
         let response = InitialResponse { authzid: String::new(), token: bearer.value, extensions };
         response.validate()?;
         if let Ok(age) = bearer.expires_at.elapsed() {
@@ -139,6 +150,7 @@ impl TokenCache {
             );
             return Err(SecurityError::new(text));
         }
+
         Ok(CachedToken {
             message: response.encode(),
             fetched_at: Instant::now(),

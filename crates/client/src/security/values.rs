@@ -26,13 +26,11 @@ impl SettingValues {
         key: &str,
         parse: impl FnOnce(&str) -> SecurityResult<T>,
     ) -> SecurityResult<Option<T>> {
-        self.text(key)
-            .map(|value| {
-                parse(value).map_err(|error| {
-                    error.context(format_args!("`{key}={}`", printable_value(value)))
-                })
-            })
-            .transpose()
+        let Some(value) = self.text(key) else { return Ok(None) };
+        match parse(value) {
+            Ok(parsed) => Ok(Some(parsed)),
+            Err(error) => Err(error.context(format_args!("`{key}={}`", printable_value(value)))),
+        }
     }
 
     pub(super) fn number<T: FromStr + PartialOrd + Display>(
@@ -82,18 +80,19 @@ impl SettingValues {
         known: &[&'static str],
     ) -> SecurityResult<Option<&'static str>> {
         self.parse(key, |class| {
-            known.iter().copied().find(|name| class.rsplit('.').next() == Some(name)).ok_or_else(
-                || {
-                    let built_in = if known.is_empty() {
-                        String::new()
-                    } else {
-                        format!(", or use one of {}", known.join(", "))
-                    };
-                    SecurityError::new(format!(
-                        "this client cannot load Java classes: remove the setting{built_in}"
-                    ))
-                },
-            )
+            let simple_name = class.rsplit('.').next();
+            if let Some(name) = known.iter().copied().find(|name| simple_name == Some(name)) {
+                return Ok(name);
+            }
+
+            let built_in = if known.is_empty() {
+                String::new()
+            } else {
+                format!(", or use one of {}", known.join(", "))
+            };
+            Err(SecurityError::new(format!(
+                "this client cannot load Java classes: remove the setting{built_in}"
+            )))
         })
     }
 }

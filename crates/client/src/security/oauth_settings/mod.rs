@@ -56,15 +56,16 @@ pub(super) fn provider(
     values: &SettingValues,
     options: &mut JaasOptions,
 ) -> SecurityResult<AnyProvider<Token>> {
-    let url =
-        values.text(ENDPOINT_URL).ok_or_else(|| {
-            SecurityError::new(format!(
+    let Some(url) = values.text(ENDPOINT_URL) else {
+        let text = format!(
             "OAUTHBEARER needs {ENDPOINT_URL}: the URL of a token endpoint, or `file:PATH` for a \
              file with a token"
-        ))
-        .with_api_advice("Or use `Sasl::oauthbearer`. Unsecured tokens come only from \
-            `Token::unsecured_for_tests`.")
-        })?;
+        );
+        let advice = "Or use `Sasl::oauthbearer`. Unsecured tokens come only from \
+            `Token::unsecured_for_tests`.";
+        return Err(SecurityError::new(text).with_api_advice(advice));
+    };
+
     #[cfg(feature = "oidc")]
     return token_endpoint::provider(url, values, options);
     #[cfg(not(feature = "oidc"))]

@@ -31,10 +31,12 @@ pub(super) fn provider(
         .map(|(key, value)| (key["extension_".len()..].to_owned(), value.expose().clone()))
         .collect();
     validate_extensions(&extensions)?;
+
     let retrievers =
         ["DefaultJwtRetriever", "ClientCredentialsJwtRetriever", "FileJwtRetriever", JWT_BEARER];
     let is_jwt_bearer =
         values.class("sasl.oauthbearer.jwt.retriever.class", &retrievers)? == Some(JWT_BEARER);
+
     if let Some(path) = file_of(url) {
         return Ok(blocking_provider(move || BearerToken::read(&path), extensions));
     }
@@ -63,6 +65,7 @@ fn http_client(
             options.insert(key, value);
         }
     }
+
     let connect_timeout = values.millis("sasl.login.connect.timeout.ms", 10_000)?;
     let read_timeout = values.millis("sasl.login.read.timeout.ms", 30_000)?;
     let http = HttpClient::new(url, &ssl, connect_timeout, read_timeout)
@@ -87,10 +90,9 @@ fn endpoint(
     };
     let id = read(CLIENT_ID, "clientId").map(|id| id.expose().clone());
     let scope = read("sasl.oauthbearer.scope", "scope").map(|scope| scope.expose().clone());
-    let has_assertion = values
-        .text(ASSERTION_FILE)
-        .or(values.text("sasl.oauthbearer.assertion.claim.iss"))
-        .is_some();
+    let has_assertion = values.text(ASSERTION_FILE).is_some()
+        || values.text("sasl.oauthbearer.assertion.claim.iss").is_some();
+
     let grant = match (id, read(CLIENT_SECRET, "clientSecret")) {
         _ if is_jwt_bearer => Grant::JwtBearer(assertion(values)?),
         (id, _) if has_assertion => Grant::ClientAssertion(assertion(values)?, id),
@@ -112,6 +114,7 @@ fn assertion(values: &SettingValues) -> SecurityResult<Assertion> {
     if let Some(path) = values.text(ASSERTION_FILE) {
         return Ok(Assertion::File(path.into()));
     }
+
     let missing =
         || SecurityError::new(format!("an assertion needs {ASSERTION_FILE} or {ASSERTION_KEY}"));
     let claim = |name| {
@@ -132,6 +135,7 @@ fn assertion(values: &SettingValues) -> SecurityResult<Assertion> {
         valid_since: values.seconds("sasl.oauthbearer.assertion.claim.nbf.seconds", 60, 3600)?,
         has_id: values.boolean("sasl.oauthbearer.assertion.claim.jti.include")?,
     });
+
     // Create one assertion now, so that an invalid key makes `build` fail.
     assertion.create().map(|_| assertion)
 }
