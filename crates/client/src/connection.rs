@@ -53,18 +53,22 @@ pub(crate) async fn run<C: Connector>(
     let serve = async {
         let stream = channels.connector.connect(broker, address).await?;
         let stream = ProgressReporter::new(stream, C::unsent_bytes, connection, &events);
+
         // Report the connection before the TLS handshake. Otherwise the core would start more
         // connections to a broker whose handshakes are already slow.
         report(&events, Event::Connected { connection }).await?;
+
         let Some(tls) = &channels.security.tls else {
             return Connection::new(connection, stream, &events).run(&mut frames, max_frame).await;
         };
+
         let mut stream = channels.start_tls(tls, stream, broker, address).await?;
         match Connection::new(connection, &mut stream, &events).run(&mut frames, max_frame).await {
             Ok(()) => Ok(()),
             Err(error) => Err(alert_or(error, &mut stream).await),
         }
     };
+
     let Err(error) = serve.await else { return };
     let event = channels.explain_tls_failure(connection, &error).unwrap_or_else(|| {
         // The client uses these two error kinds when it rejects data itself. The operating system
@@ -154,12 +158,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
     /// Reports progress when part of a response arrives. On a slow link, a fetch response can take
     /// longer than request.timeout.ms, and every retry would time out too (behaviour unhealthy_65).
     async fn report_partial_response(&mut self) -> io::Result<()> {
-        if self.inbox.is_empty()
-            || !self.outbox.is_handshake_done
-            || self.partial_response_at.is_some_and(|at| at.elapsed() < PARTIAL_RESPONSE_INTERVAL)
-        {
+        if self.inbox.is_empty() || !self.outbox.is_handshake_done {
             return Ok(());
         }
+        if self.partial_response_at.is_some_and(|at| at.elapsed() < PARTIAL_RESPONSE_INTERVAL) {
+            return Ok(());
+        }
+
         self.partial_response_at = Some(Instant::now());
         report(self.events, Event::Progressed { connection: self.id }).await
     }
@@ -168,6 +173,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         if self.outbox.is_handshake_done || max_frame <= MAX_HANDSHAKE_FRAME {
             return self.inbox.next_frame(max_frame).map_err(io::Error::other);
         }
+
         self.inbox.next_frame(MAX_HANDSHAKE_FRAME).map_err(|error| match error {
             FrameError::TooLong { len, max } => io::Error::other(format!(
                 "response of {len} bytes in the handshake, but the limit is {max}"
@@ -185,27 +191,33 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         if let Poll::Ready(count) = self.poll_write(cx)? {
             return Poll::Ready(Ok(Progress::Transmitted(count)));
         }
+
         if !self.outbox.is_full()
             && let Poll::Ready(next) = frames.poll_recv(cx)
         {
             return Poll::Ready(Ok(Progress::Queued(next)));
         }
+
         self.poll_read(cx).map_ok(|()| Progress::Received)
     }
 
     /// Writes until the stream accepts no more bytes. Ready if frames with `notify` were written.
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         loop {
+            // A frame counts as transmitted only after a flush, because a TLS stream buffers what
+            // is written to it.
             if self.needs_flush && (self.unreported > 0 || self.outbox.is_empty()) {
                 ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
                 self.needs_flush = false;
             }
+
             if self.unreported > 0 {
                 return Poll::Ready(Ok(mem::take(&mut self.unreported)));
             }
             if self.outbox.is_empty() {
                 return Poll::Pending;
             }
+
             let mut slices = [IoSlice::new(&[]); MAX_SLICES];
             let count = self.outbox.slices(&mut slices);
             let written =
@@ -213,6 +225,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
+
             self.unreported = self.outbox.advance(written);
             self.needs_flush = true;
         }
@@ -228,6 +241,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
             result => return Poll::Ready(result.map(drop)),
         }
+
         let when = if self.inbox.is_empty() { "" } else { " in the middle of a response" };
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
@@ -292,6 +306,7 @@ impl Outbox {
                 chunk.bytes.advance(written);
                 break;
             }
+
             written -= chunk.bytes.len();
             ended += usize::from(chunk.notify);
             self.chunks.pop_front();

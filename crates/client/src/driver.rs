@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::Poll;
@@ -87,11 +88,15 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     let failed = |error: std::io::Error| {
         Error::new(ErrorKind::System, format!("cannot start the client's driver: {error}"))
     };
+
     if let Some(metrics) = engine.metrics() {
         metrics.set_wall_clock(clock.wall());
     }
+
     let alive = Arc::new(Semaphore::new(0));
     let exit_guard = DriverExitGuard(Arc::clone(&alive));
+
+    // In a simulation, the driver is a task on the caller's runtime and uses the simulated network.
     #[cfg(feature = "simulation")]
     if let Some(world) = clock.machine.world.clone() {
         let channels = ChannelBuilder { connector: world, security: channels.security };
@@ -102,6 +107,7 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
         });
         return Ok(DriverHandle { alive });
     }
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = OwnRuntime(Some(runtime.map_err(failed)?));
     let drive = move || {
@@ -110,6 +116,7 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
             runtime.block_on(Driver::new(engine, signal, clock, channels, max_frame).run());
         }
     };
+
     thread::Builder::new().name(name.to_owned()).spawn(drive).map_err(failed)?;
     Ok(DriverHandle { alive })
 }
@@ -133,24 +140,34 @@ struct Driver<E, C> {
     clock: Arc<Clock>,
     channels: Arc<ChannelBuilder<C>>,
     max_frame: usize,
-    connections: BTreeMap<ConnectionId, Handle>,
+    connections: BTreeMap<ConnectionId, ConnectionHandle>,
     events: mpsc::Receiver<Event>,
+    /// The sending side of `events`. Connections, logins, lookups and jobs report through it.
     report: mpsc::Sender<Event>,
     /// Limits the number of compression jobs that run at the same time to the number of processors.
     codecs: Arc<Semaphore>,
     /// What remains of [`INLINE_TIME_MAX`] until the driver waits again.
     inline_time_left: Duration,
     /// Events that the driver itself has created while it ran commands.
-    found: Vec<Event>,
+    own_events: Vec<Event>,
 }
 
-struct Handle {
+/// The driver's side of a connection. Dropping it aborts the connection's tasks, which closes the
+/// socket.
+struct ConnectionHandle {
     /// The queue is unbounded, because the engine limits the requests in flight for each node.
     frames: mpsc::UnboundedSender<Outgoing>,
     _task: OwnedTask,
     host: Arc<str>,
-    /// The task of the last login, and its queue for the broker's replies.
-    login: Option<(OwnedTask, mpsc::Sender<Bytes>)>,
+    /// The most recent SASL login on this connection.
+    login: Option<Login>,
+}
+
+/// The task that performs a SASL login.
+struct Login {
+    _task: OwnedTask,
+    /// Passes the broker's replies to the task.
+    replies: mpsc::Sender<Bytes>,
 }
 
 /// A task that is aborted when this is dropped.
@@ -199,11 +216,14 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             report,
             codecs,
             inline_time_left: Duration::ZERO,
-            found: Vec::new(),
+            own_events: Vec::new(),
         }
     }
 
+    /// Runs turns until the engine is closed. In each turn, the driver polls the engine, executes
+    /// its commands, and waits for the next events.
     async fn run(mut self) {
+        // These background tasks are aborted when this function returns.
         let authenticator = self.channels.security.authenticator.clone();
         let _refreshes = authenticator.map(|authenticator| {
             OwnedTask::spawn(&self.clock.machine, async move { authenticator.keep_fresh().await })
@@ -215,6 +235,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 crate::meters::publish_periodically(Arc::clone(metrics), Arc::clone(&self.clock)),
             )
         });
+
         let mut meter = self.engine.metrics().map(DriverMeter::new);
         loop {
             let now = self.clock.now();
@@ -226,9 +247,11 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             if self.clock.machine.world.is_some() {
                 self.engine.check_invariants();
             }
+
             while let Some(command) = self.engine.poll_command() {
                 self.execute_command(command);
             }
+
             if self.engine.is_closed() {
                 #[cfg(feature = "metrics")]
                 if let Some(metrics) = self.engine.metrics() {
@@ -236,12 +259,15 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 }
                 return;
             }
-            if !self.found.is_empty() {
-                for event in std::mem::take(&mut self.found) {
+
+            // The engine has not seen these events yet, so the next turn starts without waiting.
+            if !self.own_events.is_empty() {
+                for event in std::mem::take(&mut self.own_events) {
                     self.engine.handle_event(event, now);
                 }
                 continue;
             }
+
             // The simulation has only one thread. Let the application run between two turns.
             #[cfg(feature = "simulation")]
             if self.clock.machine.world.is_some() {
@@ -260,6 +286,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 None => std::future::pending().await,
             }
         };
+
         let signal = &self.signal;
         let events = &mut self.events;
         let wake = poll_fn(|cx| {
@@ -268,21 +295,23 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             }
             signal.poll_notified(cx).map(|()| None)
         });
+
         let first = tokio::select! {
             biased;
             event = wake => event,
             () = timeout => None,
         };
-        // After a pause of the process, timeouts have expired although responses have arrived.
-        // Read them first, as Kafka's client does.
-        // Otherwise the engine would take all brokers for unresponsive and close their connections.
-        // It would also send new records on connections that the brokers have closed meanwhile
-        // (behaviour unhealthy_64).
+
+        // After a pause of the process, timeouts have expired although responses have arrived. Read
+        // them first, as Kafka's client does. Otherwise the engine would take all brokers for
+        // unresponsive and close their connections. It would also send new records on connections
+        // that the brokers have closed meanwhile (behaviour unhealthy_64).
         if self.clock.now() >= last_turn_at + LATE {
             for _ in 0..YIELDS_WHEN_LATE {
                 yield_now().await;
             }
         }
+
         let now = self.clock.now();
         let rest = std::iter::from_fn(|| self.events.try_recv().ok());
         for event in first.into_iter().chain(rest).take(EVENTS_PER_TURN) {
@@ -299,35 +328,39 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         match command {
             Command::Resolve { node, host, port } => self.resolve(node, host, port),
             Command::Connect { connection, host, port, address, .. } => {
-                let (frames, queue) = mpsc::unbounded_channel();
-                let channels = Arc::clone(&self.channels);
-                let name = Arc::clone(&host);
-                let report = self.report.clone();
-                let max_frame = self.max_frame;
-                let _task = OwnedTask::spawn(&self.clock.machine, async move {
-                    let broker = HostPort { host: &name, port };
-                    connection::run(
-                        connection,
-                        &channels,
-                        (broker, address),
-                        queue,
-                        report,
-                        max_frame,
-                    )
-                    .await;
-                });
-                self.connections.insert(connection, Handle { frames, _task, host, login: None });
+                self.connect(connection, host, port, address);
             }
             Command::Transmit { connection, frame, notify, is_handshake } => {
-                self.transmit(
-                    connection,
-                    Outgoing { chunks: frame.into_chunks(), notify, is_handshake },
-                );
+                let outgoing = Outgoing { chunks: frame.into_chunks(), notify, is_handshake };
+                self.transmit(connection, outgoing);
             }
             Command::Sasl { connection, command } => self.continue_login(connection, command),
             Command::Close { connection } => drop(self.connections.remove(&connection)),
             Command::Run(job) => self.run_job(job),
         }
+    }
+
+    /// Starts the task of a new connection.
+    fn connect(
+        &mut self,
+        connection: ConnectionId,
+        host: Arc<str>,
+        port: u16,
+        address: SocketAddr,
+    ) {
+        let (frames, queue) = mpsc::unbounded_channel();
+        let channels = Arc::clone(&self.channels);
+        let name = Arc::clone(&host);
+        let report = self.report.clone();
+        let max_frame = self.max_frame;
+        let task = OwnedTask::spawn(&self.clock.machine, async move {
+            let broker = HostPort { host: &name, port };
+            connection::run(connection, &channels, (broker, address), queue, report, max_frame)
+                .await;
+        });
+
+        let handle = ConnectionHandle { frames, _task: task, host, login: None };
+        self.connections.insert(connection, handle);
     }
 
     /// Runs a job at once if it fits into the time that is left for that, and otherwise on another
@@ -337,7 +370,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         if expected_time < self.inline_time_left && self.clock.machine.allows_inline_jobs() {
             self.inline_time_left -= expected_time;
             run_catching_panics(&mut *job);
-            self.found.push(Event::JobEnded(job));
+            self.own_events.push(Event::JobEnded(job));
             return;
         }
 
@@ -359,34 +392,38 @@ impl<E: Engine, C: Connector> Driver<E, C> {
 
     fn transmit(&mut self, connection: ConnectionId, outgoing: Outgoing) {
         let Some(handle) = self.connections.get(&connection) else { return };
+
         if handle.frames.send(outgoing).is_err() {
             // The task has ended. Its event is in the queue, unless the task has panicked.
             tracing::debug!(?connection, "the connection's task has ended");
             self.connections.remove(&connection);
             let reason = "the connection has ended".to_owned();
-            self.found.push(Event::Disconnected { connection, reason, is_hang_up: false });
+            self.own_events.push(Event::Disconnected { connection, reason, is_hang_up: false });
         }
     }
 
     fn continue_login(&mut self, connection: ConnectionId, command: SaslCommand) {
         let Some(handle) = self.connections.get_mut(&connection) else { return };
+
         match command {
             SaslCommand::Start => {
                 let Some(authenticator) = self.channels.security.authenticator.clone() else {
                     return;
                 };
+
                 let (sender, replies) = mpsc::channel(1);
                 let exchange = SaslExchange { connection, events: self.report.clone(), replies };
                 let host = Arc::clone(&handle.host);
                 let task = OwnedTask::spawn(&self.clock.machine, async move {
                     authenticator.log_in(&host, exchange).await;
                 });
-                handle.login = Some((task, sender));
+
+                handle.login = Some(Login { _task: task, replies: sender });
             }
             SaslCommand::Reply(reply) => {
-                if let Some((_, replies)) = &handle.login {
+                if let Some(login) = &handle.login {
                     // This fails only after a panic of the login. The handshake then times out.
-                    let _ = replies.try_send(reply.0);
+                    let _ = login.replies.try_send(reply.0);
                 }
             }
             SaslCommand::Transmit(parts) => {
@@ -413,7 +450,6 @@ impl<E: Engine, C: Connector> Driver<E, C> {
 mod tests {
     use std::collections::VecDeque;
     use std::io::{Read as _, Write as _};
-    use std::net::SocketAddr;
 
     use milena_protocol::messages::MetadataRequest;
     use milena_protocol::{Frame, encode_request};

@@ -42,13 +42,16 @@ impl ReceiveBuffer {
         let length =
             self.bytes.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize);
         let needed = length.saturating_add(size_of::<u32>() + READ_MARGIN);
-        if length > READ_CHUNK && length / 2 <= self.largest_frame && self.bytes.capacity() < needed
-        {
+
+        let is_large = length > READ_CHUNK;
+        let is_plausible = length / 2 <= self.largest_frame;
+        if is_large && is_plausible && self.bytes.capacity() < needed {
             let mut buffer = self.take_buffer(needed);
             buffer.extend_from_slice(&self.bytes);
             self.bytes = buffer;
         }
-        if length <= READ_CHUNK || self.bytes.capacity() < needed {
+
+        if !is_large || self.bytes.capacity() < needed {
             self.bytes.reserve(READ_CHUNK);
         }
         &mut self.bytes
@@ -60,6 +63,7 @@ impl ReceiveBuffer {
             return Ok(None);
         };
         self.largest_frame = self.largest_frame.max(frame.len());
+
         // Small frames empty the ring, so that a consumer that has caught up frees the memory.
         if frame.len() <= READ_CHUNK || self.ring.len() == RING_SIZE {
             self.ring.pop_front();
@@ -67,6 +71,7 @@ impl ReceiveBuffer {
         if frame.len() > READ_CHUNK && self.bytes.is_empty() {
             self.ring.push_back(mem::take(&mut self.bytes));
         }
+
         // Copy a small frame. A slice would keep the whole chunk, and the next read would need a
         // new one.
         Ok(Some(if frame.len() <= READ_CHUNK { Bytes::copy_from_slice(&frame) } else { frame }))
@@ -77,9 +82,16 @@ impl ReceiveBuffer {
         let free =
             self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
         let free = free.and_then(|index| self.ring.remove(index));
+
+        let suitable_sizes = capacity..=capacity.saturating_mul(2);
+        if let Some(buffer) = free
+            && suitable_sizes.contains(&buffer.capacity())
+        {
+            return buffer;
+        }
+
         // Allocate a little extra, so that the buffer can be reused for a slightly larger frame.
-        free.filter(|buffer| (capacity..=capacity.saturating_mul(2)).contains(&buffer.capacity()))
-            .unwrap_or_else(|| BytesMut::with_capacity(capacity + capacity / 4))
+        BytesMut::with_capacity(capacity + capacity / 4)
     }
 }
 

@@ -1,4 +1,5 @@
-//! [`ProgressReporter`]: shows the core that a slow link still moves bytes, so that it does not count as silent (behaviour unhealthy_60).
+//! [`ProgressReporter`]: shows the core that a slow link still moves bytes, so that it does not
+//! count as silent (behaviour unhealthy_60).
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -63,6 +64,7 @@ impl<'a, S> ProgressReporter<'a, S> {
         if let Poll::Ready(Ok(bytes)) = result {
             self.written_bytes += bytes as u64;
         }
+
         if !std::mem::replace(&mut self.is_timer_running, true) {
             self.timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
         }
@@ -78,8 +80,10 @@ impl<'a, S> ProgressReporter<'a, S> {
                 // If the driver's queue is full, the next check reports the progress.
                 let _ = self.events.try_send(Event::Progressed { connection: self.connection });
             }
-            self.sent_at_backlog = (unsent > 0 || self.is_full).then_some(sent);
-            self.is_timer_running = self.sent_at_backlog.is_some();
+
+            let has_backlog = unsent > 0 || self.is_full;
+            self.sent_at_backlog = has_backlog.then_some(sent);
+            self.is_timer_running = has_backlog;
             if self.is_timer_running {
                 self.timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
             }

@@ -45,25 +45,27 @@ impl<C: Connector> ChannelBuilder<C> {
         let name = tls::server_name(broker.host).map_err(io::Error::other)?;
         let connector = TlsConnector::from(source.current().await.map_err(io::Error::other)?);
         let stream = BufReader::with_capacity(READ_BUFFER_SIZE, stream);
-        match connector
-            .connect_with(name, stream, |session| session.set_buffer_limit(Some(WRITE_BUFFER_SIZE)))
-            .await
-        {
-            Err(error) if tls::explain(&error).is_none() => Err(
-                match timeout(DIAGNOSIS_TIMEOUT, self.answers_without_tls(broker, address)).await {
-                    Ok(Ok(true)) => io::Error::other(PlaintextListener),
-                    _ => io::Error::new(
-                        io::ErrorKind::ConnectionAborted,
-                        format!("the connection was closed in the TLS handshake: {error}"),
-                    ),
-                },
-            ),
-            Err(error) => Err(error),
+        let handshake = connector.connect_with(name, stream, |session| {
+            session.set_buffer_limit(Some(WRITE_BUFFER_SIZE));
+        });
+
+        let error = match handshake.await {
             Ok(stream) => {
                 let (_, session) = stream.get_ref();
                 self.connector.note_tls_session(session);
-                Ok(stream)
+                return Ok(stream);
             }
+            Err(error) if tls::explain(&error).is_some() => return Err(error),
+            Err(error) => error,
+        };
+
+        // TLS has given no reason, so check whether the listener has TLS at all.
+        match timeout(DIAGNOSIS_TIMEOUT, self.answers_without_tls(broker, address)).await {
+            Ok(Ok(true)) => Err(io::Error::other(PlaintextListener)),
+            _ => Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                format!("the connection was closed in the TLS handshake: {error}"),
+            )),
         }
     }
 
@@ -79,9 +81,11 @@ impl<C: Connector> ChannelBuilder<C> {
         const CORRELATION_ID: i32 = 0x7157;
         let request = encode_request(&ApiVersionsRequest::default(), 0, CORRELATION_ID, None)
             .map_err(io::Error::other)?;
+
         let mut stream = self.connector.connect(broker, address).await?;
         stream.write_all(&request.to_bytes()).await?;
         stream.flush().await?;
+
         let _length = stream.read_i32().await?;
         Ok(stream.read_i32().await? == CORRELATION_ID)
     }
@@ -98,6 +102,7 @@ impl<C: Connector> ChannelBuilder<C> {
         let (reason, is_wrong_protocol) = if cause.is::<PlaintextListener>() {
             (format!("{cause}: try security.protocol={}", advice(false)), true)
         } else if let Some(FrameError::OtherProtocol([0x15 | 0x16, ..])) = cause.downcast_ref() {
+            // 0x15 and 0x16 are the first bytes of a TLS alert and of a TLS handshake record.
             (format!("this listener requires TLS: try security.protocol={}", advice(true)), true)
         } else {
             (tls::explain(error)?.to_string(), false)
