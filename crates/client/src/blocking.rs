@@ -52,6 +52,7 @@ pub fn wait<F: IntoFuture>(future: F) -> F::Output {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut future = pin!(future.into_future());
     let mut cx = Context::from_waker(&waker);
+
     loop {
         if let Poll::Ready(output) = future.as_mut().poll(&mut cx) {
             return output;

@@ -190,6 +190,7 @@ impl<C: SetByName> Settings<C> {
         let has_references = resolved.expose() != value;
         let unresolved = has_references
             .then(|| UnresolvedValue { text: value.into(), providers: self.providers.clone() });
+
         if !self.security.set(key, resolved.expose(), unresolved) {
             self.config.set_by_name(key, resolved.expose())?;
             self.names.push(key.to_owned());
@@ -199,15 +200,20 @@ impl<C: SetByName> Settings<C> {
 
     /// Returns the settings for the core and for the driver. Reads the certificates.
     pub(crate) fn finish(mut self) -> Result<(C, ChannelBuilder)> {
-        self.error.map_or(Ok(()), Err)?;
+        if let Some(error) = self.error {
+            return Err(error);
+        }
+
         let security = self.security.finish().map_err(|error| {
             let advice = error.api_advice().map(Advice::Api);
             Error::config(error).with_advice(advice)
         })?;
+
         for (key, value) in security.core_settings() {
             self.config.set_by_name(key, value)?;
         }
         self.config.derive_defaults(&self.names);
+
         let connector = TcpConnector::new(self.config.client());
         Ok((self.config, ChannelBuilder { connector, security }))
     }

@@ -71,6 +71,7 @@ impl Clock {
         let now = self.now().as_nanos();
         let wall = self.machine.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
         let wall = i64::try_from(wall.as_millis()).unwrap_or(i64::MAX);
+
         self.wall_at_origin.store(wall - millis(now), Ordering::Relaxed);
         self.synced_at.store(now, Ordering::Relaxed);
     }
@@ -84,6 +85,7 @@ impl Clock {
     pub(crate) fn to_tokio(&self, instant: Instant) -> tokio::time::Instant {
         // Longer than any timeout, and within the range of tokio's timer.
         const HORIZON: Duration = Duration::from_secs(86_400 * 365);
+
         let since_origin = Duration::from_nanos(instant.as_nanos());
         let ahead = since_origin.saturating_sub(self.elapsed()).min(HORIZON);
         tokio::time::Instant::now() + ahead

@@ -61,9 +61,11 @@ where
 {
     let _mark = WaitMark::for_dependency();
     let result = call.await.map_err(E::into_dependency_error);
+
     with_open_waits(|waits| {
         // Calls that overlap count as one. Otherwise the answers of a healthy dependency would hide
-        // that another one hangs.
+        // that another one hangs. The two references of the last call are the counter itself and
+        // `_mark`.
         let is_last = Arc::strong_count(&waits.dependencies) == 2;
         if is_last {
             let is_outage = result.as_ref().is_err_and(|error| error.bad_record.is_none());
@@ -266,6 +268,8 @@ impl OpenWaits {
     }
 
     pub(crate) fn cause(&self) -> WaitCause {
+        // Each counter holds one reference itself. The cached waker holds another one, which does
+        // not count as a wait unless the producer has a clone of that waker.
         let has_unused_mark =
             self.delivery_waker.as_ref().is_some_and(|waker| Arc::strong_count(waker) == 1);
         if Arc::strong_count(&self.producers) > 1 + usize::from(has_unused_mark) {

@@ -39,6 +39,7 @@ impl MetadataWatch {
             view.fatal = Some(error.to_string().into());
             return Arc::new(view);
         }
+
         self.handle.view_full()
     }
 
@@ -71,6 +72,7 @@ impl MetadataWatch {
         if self.clock.process.is_forked() {
             return fork_error(false);
         }
+
         let mut watch = AuthenticationWatch::new(&self.handle);
         let failure = match self.handle.authentication_failure() {
             Some(failure) => failure,
@@ -86,6 +88,7 @@ impl MetadataWatch {
     pub(crate) async fn first_contact(&self) -> Result<()> {
         self.refresh();
         loop {
+            // Listen before reading the view, or a change between the two would be missed.
             let changed = self.handle.listen();
             let view = self.view();
             if let Some(reason) = &view.fatal {
@@ -97,12 +100,14 @@ impl MetadataWatch {
             if let Some(failure) = self.handle.authentication_failure() {
                 return Err(Error::from(failure));
             }
+
             if view.connection_failures.len() >= view.cluster.nodes().len() {
                 let failures: Vec<&str> =
                     view.connection_failures.values().map(|failure| &**failure).collect();
                 let text = format!("no broker can be reached: {}", failures.join("; "));
                 return Err(Error::new(ErrorKind::Unreachable, text).retriable(true));
             }
+
             changed.await;
         }
     }
@@ -114,6 +119,7 @@ impl MetadataWatch {
         if self.clock.process.is_forked() {
             return self.view();
         }
+
         loop {
             let changed = self.handle.listen();
             let view = self.view();
@@ -136,6 +142,7 @@ pub(crate) async fn unless_refused<T>(
         if let Poll::Ready(outcome) = call.as_mut().poll(cx) {
             return Poll::Ready(Ok(outcome));
         }
+
         let watch = watch.get_or_insert_with(|| AuthenticationWatch::new(metadata));
         watch.poll_failure(cx).map(|failure| Err(Error::from(failure)))
     })

@@ -93,14 +93,17 @@ impl DriverMeter {
     }
 
     pub(crate) fn record_turn(&mut self, now: Instant) {
+        // Neither total may go backwards, or the subtractions below would panic.
         let busy = self.runtime.worker_total_busy_duration(0).max(self.busy);
         let idle = (now - Instant::ORIGIN).saturating_sub(busy).max(self.idle);
+
         self.metrics
             .at(now)
             .client()
             .time(SensorId::Turns, now - self.turn_at)
             .time(SensorId::IoTime, busy - self.busy)
             .time(SensorId::IoWaitTime, idle - self.idle);
+
         self.turn_at = now;
         self.busy = busy;
         self.idle = idle;

@@ -1,4 +1,5 @@
-//! [`Process`]: recognizes a client that the child of a `fork` has inherited (behaviour connections_61).
+//! [`Process`]: recognizes a client that the child of a `fork` has inherited (behaviour
+//! connections_61).
 //!
 //! The child has no driver thread, and that thread may have held any lock. So an inherited client
 //! must not wait and must not lock.

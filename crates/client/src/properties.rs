@@ -46,6 +46,8 @@ pub enum ClientKind {
 /// # Errors
 /// No client has the setting. The text suggests a similar one, if there is one.
 pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
+    // Each kind of client is asked to take an empty value. If only that value is refused, the
+    // client has the setting.
     let mut clients = Vec::new();
     for (kind, outcome) in [
         (ClientKind::Producer, ProducerConfig::default().set(key, "")),
@@ -59,7 +61,7 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
     ] {
         match outcome {
             _ if key.starts_with(config_providers::PREFIX) || is_security_setting(key) => {
-                clients.push(kind)
+                clients.push(kind);
             }
             Err(
                 error @ (ConfigError::Unknown { .. }
@@ -110,11 +112,12 @@ pub fn read(path: impl AsRef<Path>) -> Result<Vec<(String, String)>> {
     let path = path.as_ref();
     let source = path.display().to_string();
     let bytes = fs::read(path).map_err(|error| unreadable(&source, &error))?;
+
     // Java reads such files as ISO 8859-1, but most files are UTF-8 today.
     let text = String::from_utf8(bytes)
         .unwrap_or_else(|error| error.into_bytes().iter().map(|&b| char::from(b)).collect());
-    // Remove a leading byte order mark. Editors on Windows write a byte order mark, which would
-    // become a part of the first name.
+
+    // Editors on Windows write a byte order mark, which would become a part of the first name.
     milena_settings::properties::parse(text.trim_start_matches('\u{feff}'))
         .map_err(|error| unreadable(&source, &error))
 }

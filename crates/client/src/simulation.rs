@@ -1,4 +1,5 @@
-//! [`World`]: replaces the machine of clients in a simulation. It is not part of the API, and may change in any release.
+//! [`World`]: replaces the machine of clients in a simulation. It is not part of the API, and may
+//! change in any release.
 //!
 //! A simulation runs on one thread, with tokio's paused clock. A client that is created in a
 //! [`Task`] runs its driver as another such task, and gets sockets, names, the wall clock and

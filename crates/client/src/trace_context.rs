@@ -19,6 +19,7 @@ pub(crate) fn inject(record: &Record<'_>) -> Option<Headers> {
     if !is_active() {
         return None;
     }
+
     global::get_text_map_propagator(|propagator| {
         let mut fields = InjectedFields(Vec::new());
         propagator.inject(&mut fields);
@@ -27,6 +28,7 @@ pub(crate) fn inject(record: &Record<'_>) -> Option<Headers> {
         if fields.0.is_empty() {
             return None;
         }
+
         let own = record.forwarded_headers.cloned().unwrap_or_default().with(record.headers);
         let all: Vec<RecordHeader> = own.iter().collect();
         // Remove the old trace headers. A forwarded record has the context of its sender, and some
@@ -38,11 +40,14 @@ pub(crate) fn inject(record: &Record<'_>) -> Option<Headers> {
                 Some(Header { key: header.key.as_str().ok()?, value: header.value.as_deref() })
             })
             .collect();
+
         // A key that is not UTF-8 cannot be written again. Then all headers stay.
-        let kept = kept.map_or_else(|| own.clone(), |kept| Headers::default().with(&kept));
-        Some(
-            kept.with(&Vec::from_iter(fields.0.iter().map(|(key, value)| Header::new(key, value)))),
-        )
+        let kept = match kept {
+            Some(kept) => Headers::default().with(&kept),
+            None => own.clone(),
+        };
+        let added = Vec::from_iter(fields.0.iter().map(|(key, value)| Header::new(key, value)));
+        Some(kept.with(&added))
     })
 }
 

@@ -50,12 +50,13 @@ impl ConfigProviders {
             self.enable(value);
             return Ok(true);
         }
+
         let (name, option) = rest.trim_start_matches('.').split_once('.').unwrap_or_default();
         let provider = self.0.entry(name.to_owned()).or_default();
         match option {
             "class" => provider.class = Some(value.trim().to_owned()),
             "param.allowed.paths" => {
-                provider.allowed_paths = list(value).map(PathBuf::from).collect()
+                provider.allowed_paths = list(value).map(PathBuf::from).collect();
             }
             "param.allowlist.pattern" => {
                 let pattern = Regex::new(&format!("^(?:{})$", value.trim()));
@@ -69,6 +70,7 @@ impl ConfigProviders {
                 )));
             }
         }
+
         Ok(true)
     }
 
@@ -96,6 +98,7 @@ impl ConfigProviders {
             }
             rest = after;
         }
+
         resolved.push_str(rest);
         Ok(resolved)
     }
@@ -110,16 +113,16 @@ impl ConfigProviders {
 impl Provider {
     fn look_up(&self, name: &str, path: &str) -> Result<Secret, BoxError> {
         let class = self.class.as_deref().unwrap_or(name);
-        match (
-            class.trim_start_matches("org.apache.kafka.common.config.provider."),
-            path.rsplit_once(':'),
-        ) {
+        let class = class.trim_start_matches("org.apache.kafka.common.config.provider.");
+
+        match (class, path.rsplit_once(':')) {
             ("env" | "EnvVarConfigProvider", _) => self.read_variable(path),
             ("file" | "FileConfigProvider", None) => self.read_file(Path::new(path)),
             ("file" | "FileConfigProvider", Some((path, key))) => {
                 self.check_path(Path::new(path))?;
                 let entry = super::read(path)?.into_iter().rfind(|(name, _)| name == key);
-                Ok(entry.ok_or("the file has no such key")?.1.into())
+                let (_, value) = entry.ok_or("the file has no such key")?;
+                Ok(value.into())
             }
             ("directory" | "DirectoryConfigProvider", parts) => {
                 let (dir, file) = parts.ok_or("expected DIR:FILE")?;
