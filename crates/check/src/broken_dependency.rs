@@ -66,7 +66,8 @@ impl Run<'_> {
 
         let has_work = match self.input.feed() {
             Some(feed) => {
-                feed.release_lines(feed.total().div_ceil(BURST_DIVISOR).max(self.tail_lines()), end)
+                let burst = feed.total().div_ceil(BURST_DIVISOR).max(self.tail_lines());
+                feed.release_lines(burst, end)
             }
             None => !is_finished(),
         };
@@ -76,7 +77,8 @@ impl Run<'_> {
         let burst_end = i64::try_from(self.input.feed().map_or(0, Feed::released_lines))?;
 
         sleep(MIN_BROKEN_TIME).await;
-        // A program that exits has given its answer.
+
+        // A program that exits has shown how it handles the error, so the fault can end.
         wait_until(LONG_HOLD - MIN_BROKEN_TIME, || {
             self.supervisor.status().exits > exits || is_finished()
         })

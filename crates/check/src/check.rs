@@ -52,6 +52,13 @@ struct ServiceCheck {
     report: CheckReport,
 }
 
+/// The result of the task that has checked one fault.
+struct CheckedFault {
+    fault: Fault,
+    outcome: RunOutcome,
+    time: Duration,
+}
+
 impl Check {
     /// Validates the options of all services, and reads their input. A mistake in the options of
     /// the last service must not show only after the check of the first one.
@@ -71,6 +78,7 @@ impl Check {
         for service in options {
             services.push(ServiceCheck::new(service, is_service_named, reader, printer).await?);
         }
+
         require_own_reports(&services).map_err(usage_error)?;
         Ok(Self { services, printer })
     }
@@ -92,17 +100,16 @@ impl Check {
                 let name = printer.escape_name(check.report.service.as_deref().unwrap_or_default());
                 printer.print(&format!("{gap}[check.{name}]\n"))?;
             }
+
             ended = check.run(interruption()).await;
-            let ends_at_failure =
-                check.setup.args.fail_fast && check.report.verdict() == CheckVerdict::Failed;
-            if ended.is_err() || !check.report.unfinished.is_empty() {
+
+            let is_interrupted = !check.report.unfinished.is_empty();
+            if ended.is_err() || is_interrupted {
                 break;
-            } else if ends_at_failure {
+            }
+            if check.setup.args.fail_fast && check.report.verdict() == CheckVerdict::Failed {
                 for later in &mut checks[index + 1..] {
-                    later
-                        .report
-                        .left_out
-                        .insert("--fail-fast", std::mem::take(&mut later.report.unfinished));
+                    later.leave_out_unfinished_runs();
                 }
                 break;
             }
@@ -129,6 +136,7 @@ impl Check {
             let verdicts = printer.escape_name(&verdicts.join(", "));
             printer.print(&format!("\nVerdict of all services: {worst} ({verdicts}).\n"))?;
         }
+
         let is_interrupted = checks.iter().any(|check| !check.report.unfinished.is_empty());
         Ok(if is_interrupted { CheckEnd::Interrupted } else { CheckEnd::Finished(worst) })
     }
@@ -136,8 +144,12 @@ impl Check {
 
 /// Returns the exit code that the command has after this check alone.
 fn exit_code(report: &CheckReport) -> u8 {
+    if !report.unfinished.is_empty() {
+        // By convention, a command that SIGINT has ended exits with 128 + 2.
+        return 130;
+    }
+
     match report.verdict() {
-        _ if !report.unfinished.is_empty() => 130,
         CheckVerdict::Passed => 0,
         CheckVerdict::Failed => 1,
         CheckVerdict::Undecided => 3,
@@ -160,10 +172,12 @@ impl ServiceCheck {
             );
             Setup::new(args, settings, &comparison.dead_letter_topics, reader, printer).await
         };
+
         let table = service.as_ref().map(|name| format!("[check.{name}]: ")).unwrap_or_default();
         let setup = setup
             .await
             .map_err(|error| usage_error(table + &secrets.hide(&printer.describe(&error))))?;
+
         let line = CommandLine {
             words: std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect(),
             unnamed_service: service.clone().filter(|_| !is_service_named),
@@ -175,6 +189,7 @@ impl ServiceCheck {
             unfinished: vec![REFERENCE],
             ..CheckReport::default()
         };
+
         Ok(Self { setup: Arc::new(setup), comparison, line, secrets, report })
     }
 
@@ -187,9 +202,11 @@ impl ServiceCheck {
             () = interruption => Ok(()),
             never = progress.break_silence() => match never {},
         };
+
         // Kills the programs that still run.
         tasks.shutdown().await;
         progress.finish();
+
         match checked {
             Ok(()) => progress.print(&format!("\n{}\n", self.report.summary())),
             Err(error) if error.is::<CheckUsageError>() => {
@@ -203,12 +220,13 @@ impl ServiceCheck {
     async fn play_all(
         &mut self,
         progress: &Arc<Progress>,
-        tasks: &mut JoinSet<anyhow::Result<(Fault, RunOutcome, Duration)>>,
+        tasks: &mut JoinSet<anyhow::Result<CheckedFault>>,
     ) -> anyhow::Result<()> {
         let mut checker =
             Checker::new(Arc::clone(&self.setup), &self.comparison, Arc::clone(progress));
         let started_at = Instant::now();
         let (reference, can_play) = checker.establish_reference().await?;
+
         self.report.warnings = checker
             .warnings
             .iter()
@@ -218,6 +236,7 @@ impl ServiceCheck {
         if !can_play {
             return Ok(());
         }
+
         let mut played = Vec::new();
         self.record_omissions(&checker, &played);
         let faults = self.choose_faults(&checker, progress)?;
@@ -233,6 +252,7 @@ impl ServiceCheck {
             left.map(|fault| planned_time(*fault)).sum::<Duration>() / u32::from(jobs)
         };
         let mut estimate = TimeEstimate::default();
+
         if !progress.has_terminal() && total > 1 {
             let time = HumanDuration(planned_rest(&self.report.unfinished));
             progress.say(&format!(
@@ -246,30 +266,37 @@ impl ServiceCheck {
                 let checker = Arc::clone(&checker);
                 let started_at = Instant::now();
                 tasks.spawn(async move {
-                    Ok((fault, checker.check_fault(fault).await?, started_at.elapsed()))
+                    let outcome = checker.check_fault(fault).await?;
+                    Ok(CheckedFault { fault, outcome, time: started_at.elapsed() })
                 });
             }
+
             let done = total - self.report.unfinished.len();
             let rest = HumanDuration(estimate.correct(planned_rest(&self.report.unfinished)));
             progress.show_total(&format!("{done} of {total} faults done, about {rest} left"));
 
             let Some(ended) = tasks.join_next().await else { return Ok(()) };
-            let (fault, run, time) = ended??;
-            if run.judgement.verdict == CheckVerdict::Passed {
+            let CheckedFault { fault, outcome, time } = ended??;
+            if outcome.judgement.verdict == CheckVerdict::Passed {
                 estimate.record(planned_time(fault), time);
             }
             played.push(fault);
             self.record_omissions(&checker, &played);
 
-            let has_failed = run.judgement.verdict == CheckVerdict::Failed;
-            self.publish(run, time, progress)?;
+            let has_failed = outcome.judgement.verdict == CheckVerdict::Failed;
+            self.publish(outcome, time, progress)?;
             if has_failed && fail_fast && !self.report.unfinished.is_empty() {
-                self.report
-                    .left_out
-                    .insert("--fail-fast", std::mem::take(&mut self.report.unfinished));
+                self.leave_out_unfinished_runs();
                 return Ok(());
             }
         }
+    }
+
+    /// Reports the runs that have not been made as left out by `--fail-fast`, so that the check
+    /// does not count as interrupted.
+    fn leave_out_unfinished_runs(&mut self) {
+        let unfinished = std::mem::take(&mut self.report.unfinished);
+        self.report.left_out.insert("--fail-fast", unfinished);
     }
 
     /// Returns the faults to play, and tells the report about the others.
@@ -281,6 +308,7 @@ impl ServiceCheck {
         let CheckArgs { scenarios, dependencies, observe, .. } = &checker.setup.args;
         let selection = checker.setup.selection();
         let mut faults = Vec::new();
+
         for fault in selection.faults() {
             let reason = checker.profile.reason_to_skip(fault, checker.setting());
             // The steps at a dependency are counted only if a fault needs them.
@@ -298,7 +326,7 @@ impl ServiceCheck {
                 // Most programs have no dependency, so only those that evidently have one are told.
                 _ if fault.is_at_dependency() && dependencies.is_empty() && observe.is_none() => {}
                 (Some(reason), _) => {
-                    self.report.skipped.entry(reason).or_default().push(fault.name())
+                    self.report.skipped.entry(reason).or_default().push(fault.name());
                 }
             }
         }
@@ -312,6 +340,7 @@ impl ServiceCheck {
             .iter()
             .map(|omission| self.secrets.hide(&omission.to_string()))
             .collect();
+
         self.report.kinds_not_played =
             FaultKind::not_among(played).iter().map(ToString::to_string).collect();
         for name in checker.dependencies_without_error_responses() {
@@ -321,6 +350,7 @@ impl ServiceCheck {
         }
     }
 
+    /// Adds a run to the report, and prints its verdict.
     fn publish(
         &mut self,
         run: RunOutcome,
@@ -330,6 +360,7 @@ impl ServiceCheck {
         let fault = Some(run.scenario).filter(|name| *name != REFERENCE);
         let repeat = self.line.repeat(fault, self.setup.seed, &self.secrets);
         let run = RunReport::new(run, &repeat, time, &self.secrets);
+
         self.report.unfinished.retain(|name| *name != run.scenario);
         let text = run.to_string();
         self.report.runs.push(run);
@@ -367,6 +398,7 @@ fn write_reports(checks: &mut [ServiceCheck]) -> anyhow::Result<()> {
             suites.entry(path).or_default().push(report);
         }
     }
+
     suites
         .iter()
         .try_for_each(|(path, reports)| write_report(path, &JunitReport(reports).to_string()))

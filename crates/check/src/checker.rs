@@ -37,6 +37,14 @@ use crate::os::HAS_SIGTERM;
 /// A start that a silent bootstrap address delays by less is not reported.
 const MIN_START_DELAY: Duration = Duration::from_secs(2);
 
+/// What the runs without faults have shown.
+#[derive(Default)]
+struct ReferenceRuns {
+    results: Vec<RunResult>,
+    /// What the results agree on; `None` if there is nothing to compare with.
+    reference: Option<Arc<Reference>>,
+}
+
 pub(super) struct Checker {
     pub(super) setup: Arc<Setup>,
     progress: Arc<Progress>,
@@ -45,8 +53,7 @@ pub(super) struct Checker {
     pub(super) warnings: Vec<Warning>,
     guarantee: Guarantee,
     compare: CompareOptions,
-    /// The results of the runs without faults, and what they agree on.
-    reference: Mutex<(Vec<RunResult>, Option<Arc<Reference>>)>,
+    reference_runs: Mutex<ReferenceRuns>,
     /// The topics that the program writes without faults, but that are no part of its result.
     other_topics: BTreeSet<String>,
     /// The result of the control run, which is made when a reference first needs it.
@@ -73,6 +80,7 @@ impl Checker {
             ignored_topics: args.ignored_topics.clone(),
             max_stall: args.max_stall,
         };
+
         Self {
             setup,
             progress,
@@ -82,13 +90,14 @@ impl Checker {
             compare,
             other_topics: BTreeSet::new(),
             control: OnceCell::new(),
-            reference: Mutex::default(),
+            reference_runs: Mutex::default(),
             has_failed: false.into(),
         }
     }
 
     pub(super) fn setting(&self) -> Setting {
-        let can_compare = self.setup.args.drive.is_some() || self.reference.lock().1.is_some();
+        let can_compare =
+            self.setup.args.drive.is_some() || self.reference_runs.lock().reference.is_some();
         Setting {
             has_fixed_address: self.setup.args.port.is_some(),
             has_sigterm: HAS_SIGTERM,
@@ -102,7 +111,7 @@ impl Checker {
     /// Returns what the runs do not compare. That can grow during a check, because a further run
     /// without faults can revise the reference.
     pub(super) fn omissions(&self) -> Vec<Omission> {
-        let parts = match &self.reference.lock().1 {
+        let parts = match &self.reference_runs.lock().reference {
             Some(reference) => reference.parts(),
             None if self.setup.args.drive.is_some() => {
                 vec![ReferencePart {
@@ -132,41 +141,36 @@ impl Checker {
         if matches!(established, Ok(true)) {
             established = self.count_steps(&mut outcome).await.map(|()| true);
         }
+
         let can_play = self.undecided_on_error(established, &mut outcome.judgement)?;
         Ok((outcome, can_play.unwrap_or(false)))
     }
 
+    /// Makes one run with steady input and one with a backlog. Returns whether faults can be
+    /// played.
     async fn run_references(&mut self, outcome: &mut RunOutcome) -> anyhow::Result<bool> {
         if let Err(judgement) = self.compare.ids() {
             outcome.judgement = judgement;
             return Ok(false);
         }
+
         let args = &self.setup.args;
         // The brokers can prove the losses of a plain producer even without a reference.
         let is_plain_producer = args.feeds.is_empty() && args.drive.is_none();
+
         let steady = self.run_steady(outcome).await?;
         self.profile = steady.profile.clone();
         self.other_topics = steady.other_topics.clone();
         outcome.description = "none; the input arrives at a steady pace";
         self.judge(&steady, outcome);
+
         if steady.result.topics.is_empty() && steady.result.lines == steady.initial_lines {
             outcome.judgement.verdict = Undecided;
-            ensure!(
-                steady.result.is_empty(),
-                "the program did not change what --observe prints. If that is the result of an \
-                 earlier run, use --reset with a command that deletes it"
-            );
-            ensure!(
-                args.observe.is_none(),
-                "the program has no result: it wrote to no topic, and --observe printed no line. \
-                 Run that command by hand, or use --topic if the program's output topic must \
-                 exist"
-            );
-            bail!(
-                "the program has no result: it wrote to no topic, and no line was observed. Use \
-                 --observe if it writes to a database, or --topic if its output topic must exist"
-            );
+            bail!(self.explain_missing_result(&steady.result));
         }
+
+        // With `--drive`, each run is compared with the ids that the program has accepted in it, so
+        // it needs no reference.
         if let Some(ids) = steady.difference.sources.first() {
             if ids.missing.total() == ids.expected {
                 outcome.judgement = Judgement::default();
@@ -177,6 +181,7 @@ impl Checker {
             outcome.judgement.facts.insert(0, Fact::AcceptedRequests(ids.expected));
             return Ok(outcome.judgement.verdict == Passed);
         }
+
         if outcome.judgement.verdict != Passed {
             return Ok(false);
         }
@@ -191,6 +196,7 @@ impl Checker {
         if self.add_reference(steady.result.clone(), &mut outcome.judgement).await?.is_none() {
             return Ok(false);
         }
+
         let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Backlog) };
         let backlog =
             FinishedRun { difference: Difference::default(), ..self.run(&plan, outcome).await? };
@@ -199,8 +205,9 @@ impl Checker {
         if outcome.judgement.verdict != Passed {
             return Ok(false);
         }
+
         let is_reset = backlog.initial_lines.is_empty()
-            || self.reference.lock().0[0].lines != backlog.initial_lines;
+            || self.reference_runs.lock().results[0].lines != backlog.initial_lines;
         ensure!(
             is_reset,
             "--observe prints the whole result before the program has started. Use --reset with a \
@@ -211,23 +218,39 @@ impl Checker {
             "--observe printed nothing after a run without faults. Run it by hand to see why: a \
              pipeline hides the failure of all its commands but the last"
         );
+
         self.warnings = inspect_results(&[&steady.result, &backlog.result], &self.compare);
         self.warnings.extend(inspect_commits(steady.facts.last));
         self.profile.work_time = backlog.profile.work_time;
         self.profile.result_pause = backlog.profile.result_pause;
         self.profile.commits_reach_end &= backlog.profile.commits_reach_end;
+
         let Some(reference) = self.add_reference(backlog.result, &mut outcome.judgement).await?
         else {
-            self.reference.lock().1 = None;
+            self.reference_runs.lock().reference = None;
             return Ok(is_plain_producer);
         };
+
         let totals =
             Fact::Reference { input_lines: backlog.facts.last.fed, parts: reference.parts() };
-        outcome
-            .judgement
-            .facts
-            .splice(..0, [totals].into_iter().chain(reference.count_reached_inputs()));
+        let first_facts = [totals].into_iter().chain(reference.count_reached_inputs());
+        outcome.judgement.facts.splice(..0, first_facts);
         Ok(true)
+    }
+
+    /// Returns the message for a first run that has neither written to a topic nor changed what
+    /// `--observe` prints.
+    fn explain_missing_result(&self, result: &RunResult) -> &'static str {
+        if !result.is_empty() {
+            "the program did not change what --observe prints. If that is the result of an \
+             earlier run, use --reset with a command that deletes it"
+        } else if self.setup.args.observe.is_some() {
+            "the program has no result: it wrote to no topic, and --observe printed no line. \
+             Run that command by hand, or use --topic if the program's output topic must exist"
+        } else {
+            "the program has no result: it wrote to no topic, and no line was observed. Use \
+             --observe if it writes to a database, or --topic if its output topic must exist"
+        }
     }
 
     /// Makes the first run.
@@ -236,17 +259,20 @@ impl Checker {
         let mut run = self
             .run(&RunPlan { patience: Patience::WhileObservable, ..plan.clone() }, outcome)
             .await?;
+
         // `--observe` has worked after all, once the program was stopped. So the program locks its
         // database, and may not have been done.
         if run.facts.ending == Ending::Unobserved {
             run = self.run(&plan, outcome).await?;
         }
+
         // The pace of a program that has committed nothing in time shows only now. A long pause is
         // a timer, which less input does not shorten.
         let Profile { work_time, result_pause, .. } = &run.profile;
         let lines = run.facts.last.fed;
+        let has_long_pause = *result_pause * 4 >= *work_time;
         if self.setup.args.rate.is_none()
-            && *result_pause * 4 < *work_time
+            && !has_long_pause
             && let Some(slow) = SlowInput::detect(lines, lines, *work_time)
         {
             self.progress.notify(Notice::SlowInput, &slow.to_string());
@@ -260,9 +286,11 @@ impl Checker {
         let is_selected = selection.faults().any(|fault| {
             matches!(fault, Fault::Dependency(_)) && selection.option_against(fault).is_none()
         });
+
         if self.setup.args.dependencies.is_empty() || !is_selected || !self.setting().can_compare {
             return Ok(());
         }
+
         self.profile.steps = self.run(&self.plan(RunKind::Steps), outcome).await?.profile.steps;
         for (dependency, steps) in
             self.setup.args.dependencies.iter().zip(&self.profile.steps.steps)
@@ -280,9 +308,10 @@ impl Checker {
         result: RunResult,
         judgement: &mut Judgement,
     ) -> anyhow::Result<Option<Arc<Reference>>> {
-        let mut results = self.reference.lock().0.clone();
+        let mut results = self.reference_runs.lock().results.clone();
         results.push(result);
         let mut derived = Reference::derive(&results.iter().collect::<Vec<_>>(), &self.compare);
+
         // A plain producer has no input that could be withheld.
         if let Ok(reference) = &derived
             && reference.needs_control()
@@ -292,9 +321,11 @@ impl Checker {
         {
             derived = Err(blind);
         }
+
         match derived.map(Arc::new) {
             Ok(reference) => {
-                *self.reference.lock() = (results, Some(Arc::clone(&reference)));
+                *self.reference_runs.lock() =
+                    ReferenceRuns { results, reference: Some(Arc::clone(&reference)) };
                 Ok(Some(reference))
             }
             Err(undecided) => {
@@ -330,16 +361,18 @@ impl Checker {
                 outcome.merge(latest);
             }
         }
+
         if outcome.judgement.verdict == Passed {
             for (index, dependency) in self.setup.args.dependencies.iter().enumerate() {
                 let rounds = outcome.rounds.iter().filter(|round| round.input != RoundInput::Burst);
                 let steps =
                     rounds.filter(|round| round.dependency.0 == index).map(|round| round.step);
-                outcome.judgement.facts.extend(
-                    steps.max().map(|last| Fact::StepsPlayed(dependency.name.clone(), last)),
-                );
+                if let Some(last) = steps.max() {
+                    outcome.judgement.facts.push(Fact::StepsPlayed(dependency.name.clone(), last));
+                }
             }
         }
+
         self.has_failed.fetch_or(outcome.judgement.verdict == Failed, Ordering::Relaxed);
         Ok(outcome)
     }
@@ -354,19 +387,22 @@ impl Checker {
         let mut plan = RunPlan { first_round, ..self.plan(RunKind::Fault(fault)) };
         let mut run = self.run(&plan, outcome).await?;
         self.judge(&run, outcome);
+
         if run.facts.not_played.is_some() && outcome.judgement.verdict != Failed {
             // The fault may have aimed at a broker that the program rarely needs.
-            (plan.seed, plan.request_timeout) =
-                (plan.seed.wrapping_add(1), plan.request_timeout * 3);
+            plan.seed = plan.seed.wrapping_add(1);
+            plan.request_timeout *= 3;
             run = self.run(&plan, outcome).await?;
             self.judge(&run, outcome);
         }
+
         let next_round = run.next_round;
         let is_proven_by_brokers =
             run.report.findings.iter().any(|finding| self.guarantee.is_broken_by(finding));
         if outcome.judgement.verdict == Failed && !is_proven_by_brokers {
             self.confirm_failure(&plan, run, outcome).await?;
         }
+
         // With `--fail-fast`, the verdict is printed right away, and the search would only delay
         // it.
         if outcome.judgement.verdict == Failed
@@ -384,13 +420,15 @@ impl Checker {
             // The failure is proven, so a run of the search that cannot be completed must not make
             // it undecided.
             let round = self.find_harmful_round(&plan, &outcome.rounds).await.unwrap_or(None);
-            outcome.judgement.facts.push(round.map_or(Fact::NoSingleHarmfulRound, |round| {
-                Fact::HarmfulRound(
-                    round,
-                    self.setup.args.dependencies[round.dependency.0].name.clone(),
-                )
-            }));
+            outcome.judgement.facts.push(match round {
+                Some(round) => {
+                    let dependency = &self.setup.args.dependencies[round.dependency.0];
+                    Fact::HarmfulRound(round, dependency.name.clone())
+                }
+                None => Fact::NoSingleHarmfulRound,
+            });
         }
+
         Ok(next_round)
     }
 
@@ -402,21 +440,22 @@ impl Checker {
         rounds: &[StepRound],
     ) -> anyhow::Result<Option<StepRound>> {
         let mut bisection = Bisection::new(failed.first_round..failed.first_round + rounds.len());
+
         while let Some(trial) = bisection.next_trial() {
-            let first_round = trial.start;
-            let end_round = trial.end;
             let plan = RunPlan {
-                first_round,
-                end_round,
+                first_round: trial.start,
+                end_round: trial.end,
                 patience: Patience::UntilDone,
                 seed: failed.seed,
                 ..self.plan(failed.kind)
             };
+
             let mut outcome = RunOutcome::default();
             let run = self.run(&plan, &mut outcome).await?;
             self.judge(&run, &mut outcome);
             bisection.record(trial, outcome.judgement.verdict == Failed && !run.rounds.is_empty());
         }
+
         Ok(bisection.culprit().map(|number| rounds[number - failed.first_round]))
     }
 
@@ -437,7 +476,8 @@ impl Checker {
         if is_cured_hang || is_lasting_hang {
             return self.confirm_hang(plan, outcome).await;
         }
-        let old_reference = self.reference.lock().1.clone();
+
+        let old_reference = self.reference_runs.lock().reference.clone();
         let differs = old_reference.is_some()
             && run.difference.sources.iter().any(|source| !source.is_empty());
         if !differs || plan.patience != Patience::Full {
@@ -451,6 +491,7 @@ impl Checker {
             patience: Patience::UntilDone,
             ..self.plan(RunKind::Confirmation(run.fault_time))
         };
+
         let confirmation = self.run(&plan, &mut RunOutcome::default()).await?;
         if let Some(reference) =
             self.add_reference(confirmation.result, &mut outcome.judgement).await?
@@ -471,6 +512,7 @@ impl Checker {
         let mut second = RunOutcome::default();
         let run = self.run(plan, &mut second).await?;
         self.judge(&run, &mut second);
+
         if second.judgement.verdict == Failed {
             // The second run may have failed in another way, and a wrong result says more than a
             // hang.
@@ -505,8 +547,13 @@ impl Checker {
         let name = plan.kind.name();
         self.progress.show_run(name, "starting");
         let output = Output::tail_only(self.setup.create_log(name)?);
+
         // The control run must not wait for the results of the lines that it lacks.
-        let reference = self.reference.lock().1.clone().filter(|_| plan.kind != RunKind::Control);
+        let reference = if plan.kind == RunKind::Control {
+            None
+        } else {
+            self.reference_runs.lock().reference.clone()
+        };
         let criteria = Criteria { guarantee: &self.guarantee, reference };
         let finished =
             Box::pin(execute(&self.setup, plan, criteria, &output, &self.progress)).await;
@@ -524,30 +571,32 @@ impl Checker {
 
     fn judge(&self, run: &FinishedRun, outcome: &mut RunOutcome) {
         let mut judgement = judge(&run.facts, &run.difference, &self.guarantee);
+
         // A member that does not leave its group at SIGTERM is reported with the reference, and not
         // again with each fault.
         let mut findings = run.report.findings.clone();
         findings.retain(|finding| {
-            run.facts.fault.is_none()
-                || finding.kind != FindingKind::LeftOpen
-                || !finding.evidence.is_empty()
+            let is_already_reported = run.facts.fault.is_some()
+                && finding.kind == FindingKind::LeftOpen
+                && finding.evidence.is_empty();
+            !is_already_reported
         });
         judge_findings(&findings, &self.guarantee, &mut judgement);
+
         for gap in &run.report.gaps {
             judgement.add(Undecided, Fact::MissingEvidence(gap.clone()));
         }
+
         let delay = run.profile.startup_time.saturating_sub(self.profile.startup_time);
         if run.facts.fault == Some(Fault::Cluster(Scenario::DeadBootstrapHost))
             && delay >= MIN_START_DELAY
         {
-            let verdict = if self.guarantee.max_stall.is_some_and(|limit| delay > limit) {
-                Failed
-            } else {
-                Passed
-            };
+            let exceeds_max_stall = self.guarantee.max_stall.is_some_and(|limit| delay > limit);
+            let verdict = if exceeds_max_stall { Failed } else { Passed };
             judgement.add(verdict, Fact::SlowStart(delay));
         }
         judgement.facts.extend(run.notes.iter().cloned());
+
         outcome.rounds.clone_from(&run.rounds);
         let sources = || run.difference.sources.iter();
         outcome.missing = run.difference.missing();

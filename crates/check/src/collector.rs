@@ -11,7 +11,12 @@ use super::rules::result::{OutputRecord, RunResult, StreamsApplications};
 use crate::args::CheckArgs;
 
 /// By partition and offset.
-type DecodedTopic = BTreeMap<(i32, i64), (StoredRecord, OutputRecord)>;
+type DecodedTopic = BTreeMap<(i32, i64), DecodedRecord>;
+
+struct DecodedRecord {
+    stored: StoredRecord,
+    output: OutputRecord,
+}
 
 pub(super) struct Collector {
     decoder: Option<JsonDecoder>,
@@ -44,7 +49,7 @@ impl Collector {
     /// Returns the result together with the ignored topics.
     pub(super) fn whole_output(&self) -> RunResult {
         let topics = self.decoded.iter().map(|(name, records)| {
-            (name.clone(), records.values().map(|(_, output)| output.clone()).collect())
+            (name.clone(), records.values().map(|record| record.output.clone()).collect())
         });
         RunResult { topics: topics.collect(), ..self.result.clone() }
     }
@@ -61,30 +66,31 @@ impl Collector {
         streams: &StreamsApplications,
     ) -> anyhow::Result<()> {
         for topic in cluster.traffic().written_topics {
-            if args.feeds.iter().any(|(name, _)| *name == topic)
-                || streams.is_internal_topic(&topic)
-            {
+            let is_input = args.feeds.iter().any(|(name, _)| *name == topic);
+            if is_input || streams.is_internal_topic(&topic) {
                 continue;
             }
+
             let stored = cluster.committed_records(&topic).await?;
             let known = self.decoded.entry(topic.clone()).or_default();
-            if stored.iter().eq(known.values().map(|(record, _)| record)) {
+            if stored.iter().eq(known.values().map(|record| &record.stored)) {
                 continue;
             }
+
             let mut before = std::mem::take(known);
             for record in stored {
                 let place = (record.partition, record.offset);
                 let output = match before.remove(&place) {
                     // After a failover, an offset can hold a different record.
-                    Some((old, output)) if old == record => output,
+                    Some(old) if old.stored == record => old.output,
                     _ => decode(self.decoder.as_ref(), &topic, &record).await,
                 };
-                known.insert(place, (record, output));
+                known.insert(place, DecodedRecord { stored: record, output });
             }
+
             if !self.ignored_topics.contains(&topic) {
-                self.result
-                    .topics
-                    .insert(topic, known.values().map(|(_, output)| output.clone()).collect());
+                let records = known.values().map(|record| record.output.clone()).collect();
+                self.result.topics.insert(topic, records);
                 self.version += 1;
             }
         }
@@ -96,11 +102,13 @@ impl Collector {
 async fn decode(decoder: Option<&JsonDecoder>, topic: &str, stored: &StoredRecord) -> OutputRecord {
     let mut key = stored.key.clone();
     let mut value = stored.value.clone();
+
     if let Some(decoder) = decoder {
         let mut record = ConsumerRecord::new(topic, stored.partition, stored.offset);
         record.key = key.clone();
         record.value = value.clone();
         record.headers = stored.headers.clone();
+
         for (part, bytes) in [(Part::Key, &mut key), (Part::Value, &mut value)] {
             let mut json = Vec::new();
             if bytes.is_some() && decoder.decode(&record, part, &mut json).await.is_ok() {
@@ -108,5 +116,6 @@ async fn decode(decoder: Option<&JsonDecoder>, topic: &str, stored: &StoredRecor
             }
         }
     }
+
     OutputRecord::new(stored.partition, stored.timestamp, key.as_deref(), value.as_deref())
 }

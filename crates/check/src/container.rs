@@ -1,4 +1,5 @@
-//! [`ContainerEngine`]: stops and removes the containers of `--container`, and finds an address that they can reach.
+//! [`ContainerEngine`]: stops and removes the containers of `--container`, and finds an address
+//! that they can reach.
 //!
 //! `docker run` is only a client, and its container survives it. So the user's command gives each
 //! container a name that the check has chosen, and the check sends its signals through the engine.
@@ -91,6 +92,7 @@ impl ContainerEngine {
             )?,
             (Some(engine), _) => engine.split_whitespace().map(str::to_owned).collect(),
         };
+
         let environment = Environment {
             variables: args.variables.clone(),
             working_dir: args.working_dir.clone(),
@@ -129,6 +131,7 @@ impl ContainerEngine {
         if self.starts.load(Ordering::Relaxed) == 0 {
             return;
         }
+
         let filter = format!("name={}", self.prefix);
         for _ in 0..REMOVAL_ATTEMPTS {
             sleep(CREATION_TIME).await;
@@ -142,6 +145,7 @@ impl ContainerEngine {
                 Err(_) => {}
             }
         }
+
         self.printer.say(&format!(
             "some containers may be left: remove those whose names begin with {}",
             self.prefix
@@ -159,6 +163,7 @@ impl ContainerEngine {
     pub(super) async fn listen_address(&self, args: &CheckArgs) -> anyhow::Result<ListenAddress> {
         let context = || format!("`{}` does not work", self.words.join(" "));
         let ids = self.run(&["network", "ls", "-q"]).await.with_context(context)?;
+
         let tokens = tokens(&args.command);
         if let Some(host) = &args.container_host {
             let Ok(ip) = host.parse::<IpAddr>() else { return Ok(ListenAddress::forwarded(host)) };
@@ -167,9 +172,11 @@ impl ContainerEngine {
                 "--container-host {host} is no address of this machine"
             );
             return Ok(ListenAddress::from_ip(ip));
-        } else if network_option(&tokens) == Some("host") {
+        }
+        if network_option(&tokens) == Some("host") {
             return Ok(ListenAddress::loopback());
         }
+
         let mut gateways = Vec::new();
         // Each network is asked for alone, because another program may remove one of them
         // meanwhile.
@@ -182,11 +189,13 @@ impl ContainerEngine {
         if let Some(ip) = choose_gateway(&gateways, &tokens, &dir) {
             return Ok(ListenAddress::from_ip(ip));
         }
+
         let system =
             self.run(&["info", "--format", "{{.OperatingSystem}}"]).await.unwrap_or_default();
         if !cfg!(target_os = "linux") || system.concat().contains("Docker Desktop") {
             return Ok(ListenAddress::forwarded("host.docker.internal"));
         }
+
         self.printer.say(
             "no network of the container engine has its gateway on this machine, so the check \
              listens on 127.0.0.1. The container needs the host's network, or else start another \
@@ -216,14 +225,19 @@ fn find_engine(tokens: &[&str]) -> Option<Vec<String>> {
         if !ENGINES.contains(&engine) || !rest.iter().any(|token| ["run", "up"].contains(token)) {
             continue;
         }
-        let mut words: Vec<&str> =
-            tokens[..index].last().filter(|word| **word == "sudo").into_iter().copied().collect();
+
+        let mut words: Vec<&str> = Vec::new();
+        if tokens[..index].last() == Some(&"sudo") {
+            words.push("sudo");
+        }
         if engine == name {
+            // The engine's own options, such as `--context ci`, precede its subcommand.
             words.push(token);
             words.extend(
                 rest.iter().take_while(|word| !["run", "compose", "container"].contains(word)),
             );
         } else {
+            // `docker-compose` starts its containers with `docker`.
             words.push(engine);
         }
         return Some(words.into_iter().map(str::to_owned).collect());
@@ -247,12 +261,8 @@ fn parse_gateways(json: &str) -> Vec<(String, IpAddr)> {
     let mut gateways = Vec::new();
     for network in serde_json::from_str::<Vec<Value>>(json).unwrap_or_default() {
         let name = network["Name"].as_str().or(network["name"].as_str()).unwrap_or_default();
-        for subnet in network["IPAM"]["Config"]
-            .as_array()
-            .or(network["subnets"].as_array())
-            .into_iter()
-            .flatten()
-        {
+        let subnets = network["IPAM"]["Config"].as_array().or(network["subnets"].as_array());
+        for subnet in subnets.into_iter().flatten() {
             let gateway = subnet["Gateway"].as_str().or(subnet["gateway"].as_str());
             if let Some(Ok(ip)) = gateway.map(str::parse::<Ipv4Addr>) {
                 gateways.push((name.to_owned(), ip.into()));
@@ -272,9 +282,12 @@ fn choose_gateway(gateways: &[(String, IpAddr)], tokens: &[&str], dir: &Path) ->
         .chain(tokens.iter().copied())
         .map(|project| format!("{}_", project.to_lowercase()))
         .collect();
+
     let rank = |name: &str| {
         let is_of_project = projects.iter().any(|project| name.starts_with(project));
-        (network_option(tokens) == Some(name), is_of_project, ["bridge", "podman"].contains(&name))
+        let is_named = network_option(tokens) == Some(name);
+        let is_default = ["bridge", "podman"].contains(&name);
+        (is_named, is_of_project, is_default)
     };
     gateways.iter().max_by_key(|(name, _)| rank(name)).map(|(_, ip)| *ip)
 }
@@ -319,7 +332,8 @@ mod tests {
 
     #[test]
     fn check_36_gateway_is_that_of_the_containers_network() {
-        let docker = r#"[{"Name": "bridge", "IPAM": {"Config": [{"Gateway": "fd00::1"}, {"Gateway": "172.17.0.1"}]}},
+        let docker = r#"[{"Name": "bridge", "IPAM": {"Config": [{"Gateway": "fd00::1"},
+                                                                {"Gateway": "172.17.0.1"}]}},
                          {"Name": "host", "IPAM": {"Config": null}}]"#;
         let podman = r#"[{"name": "shop_default", "subnets": [{"gateway": "10.89.0.1"}]},
                          {"name": "backend", "subnets": [{"gateway": "10.89.1.1"}]}]"#;

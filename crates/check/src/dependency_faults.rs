@@ -52,6 +52,7 @@ impl Run<'_> {
         if total.is_some() {
             self.wait_until_quiet().await;
         }
+
         for lines in portions() {
             let before: Vec<u64> = self.proxies.iter().map(|proxy| proxy.traffic().steps).collect();
             let has_input = self.release_lines(lines, total.unwrap_or(0));
@@ -60,6 +61,7 @@ impl Run<'_> {
             commits_each_portion &= self
                 .wait_until_idle(before.iter().sum(), step_timeout, commits_each_portion)
                 .await?;
+
             for ((counts, proxy), before) in counts.iter_mut().zip(self.proxies).zip(before) {
                 counts.record(proxy.traffic().steps - before);
             }
@@ -67,6 +69,7 @@ impl Run<'_> {
                 break;
             }
         }
+
         for (counts, proxy) in counts.iter().zip(self.proxies) {
             let name = &proxy.dependency().name;
             ensure!(
@@ -76,6 +79,7 @@ impl Run<'_> {
                  real address"
             );
         }
+
         let protocols =
             self.proxies.iter().map(|proxy| proxy.traffic().protocols.protocol()).collect();
         Ok(StepProfile {
@@ -97,14 +101,16 @@ impl Run<'_> {
         let total = self.input.feed().map_or(0, Feed::total);
         let mut lead =
             1 + usize::try_from(self.plan.seed % (1 + total as u64 * MAX_LEAD_PERCENT / 100))?;
-        for (number, round) in
-            rounds.into_iter().enumerate().take(self.plan.end_round).skip(self.plan.first_round)
-        {
+
+        let planned =
+            rounds.into_iter().enumerate().take(self.plan.end_round).skip(self.plan.first_round);
+        for (number, round) in planned {
             let end = if round.input == RoundInput::Tail {
                 total
             } else {
                 profile.productive_lines.min(total - self.tail_lines())
             };
+
             // One undisturbed portion lets the program reconnect. If it did that only for the next
             // line, that line's first steps would be those of the login, and no round would ever
             // meet the real work.
@@ -122,6 +128,7 @@ impl Run<'_> {
                     return Ok(Some(number));
                 }
             }
+
             let Some(step) = self.reach_step(round, end).await? else { return Ok(Some(number)) };
             let fed = self.input.feed().map(Feed::released_lines);
             let description =
@@ -129,6 +136,7 @@ impl Run<'_> {
             let Some(steps) = self.disturb(step, round, &description).await? else {
                 return Ok(Some(number));
             };
+
             run.stops.push(match fed {
                 Some(lines) => format!("After {lines} lines of input, {description}."),
                 None => format!("Under load, {description}."),
@@ -151,6 +159,7 @@ impl Run<'_> {
         let fetches = || self.cluster.traffic().requests.fetches;
         let mut counted = 0;
         let mut fetches_before = fetches();
+
         for lines in portions() {
             let steps_before = self.forwarded_steps();
             let fetches_now = fetches();
@@ -161,28 +170,34 @@ impl Run<'_> {
                 _ => lines,
             };
             let has_input = self.release_lines(lines, end);
+
             // Each single line gets the chance to reach the step by itself. After those, the steps
             // add up, so that any step can be reached.
             if has_input && lines == 1 {
                 counted = 0;
                 fetches_before = fetches_now;
             }
+
             let counting = async {
                 loop {
                     let step = steps.next().await;
                     // What the program sends before it has the input, such as the ping of a pool,
                     // is not counted.
-                    counted += u64::from(self.input.feed().is_none() || fetches() > fetches_before);
+                    let has_received_input =
+                        self.input.feed().is_none() || fetches() > fetches_before;
+                    counted += u64::from(has_received_input);
                     if counted == round.step {
                         return step;
                     }
                 }
             };
+
             let awaits_commit = self.plan.profile.steps.commits_each_portion;
             let limit = self.plan.request_timeout + self.plan.profile.startup_time;
+            let idle = self.wait_until_idle(steps_before, self.step_timeout(), awaits_commit);
             tokio::select! {
                 step = counting => return Ok(Some(step)),
-                idle = self.wait_until_idle(steps_before, self.step_timeout(), awaits_commit), if has_input => { idle?; }
+                idle = idle, if has_input => { idle?; }
                 _ = wait_until(limit, || self.has_finished()), if !has_input => break,
             }
         }
@@ -206,6 +221,7 @@ impl Run<'_> {
             // A dependency may begin its response before it has finished its work.
             sleep(QUIET_TIME).await;
         }
+
         match round.action {
             KillBefore | KillAfter => {
                 // A program with several workers goes on while one of them waits, and may commit
@@ -271,7 +287,8 @@ impl Run<'_> {
                     self.release_during_fault(round);
                     sleep(BRIEF_OUTAGE).await;
                     if round.action == LongOutage {
-                        // A program that exits has given its answer.
+                        // A program that exits has shown how it handles the outage, so that can
+                        // end.
                         let has_exited =
                             || self.supervisor.status().exits > exits || self.has_finished();
                         wait_until(LONG_HOLD - BRIEF_OUTAGE, has_exited).await;
@@ -280,9 +297,11 @@ impl Run<'_> {
                 self.proxies[round.dependency.0].refuse_during(outage).await?;
             }
         }
+
         if !round.action.stops_program() {
             return Ok(Some(self.forwarded_steps()));
         }
+
         self.supervisor.expire_sessions().await?;
         let steps = self.forwarded_steps();
         self.restart().await;
@@ -294,7 +313,9 @@ impl Run<'_> {
         self.supervisor.stop(signal).await
     }
 
-    /// The tail is too short for these lines, and they could overwrite the damage there.
+    /// Releases a few more lines, and returns whether there were any. A round at the tail gets
+    /// none, because the tail is too short for these lines, and they could overwrite the damage
+    /// there.
     fn release_during_fault(&self, round: StepRound) -> bool {
         let Some(feed) = self.input.feed() else { return false };
         round.input != RoundInput::Tail
@@ -322,6 +343,7 @@ impl Run<'_> {
             .await;
             has_caught_up = !awaits_commit || self.wait_for_input(true).await?;
         }
+
         self.wait_until_quiet().await;
         Ok(has_caught_up)
     }
@@ -333,6 +355,7 @@ impl Run<'_> {
         let lines = i64::try_from(feed.released_lines())?;
         let started_at = Instant::now();
         let mut working_since = Instant::now();
+
         while working_since.elapsed() < self.plan.request_timeout
             && started_at.elapsed() < self.setup.args.timeout
         {

@@ -78,6 +78,18 @@ struct Trigger {
     held: Option<FaultGuard>,
 }
 
+/// One round of a crash or of `deploy`.
+#[derive(Clone, Copy)]
+struct StopRound {
+    fault: Fault,
+    number: usize,
+    /// Three faults have a second variant, which holds writes. They play it in every other round,
+    /// and at the tail of the input.
+    delays_writes: bool,
+    /// How far into a burst a stop at a random moment comes, from 0 to 1.
+    moment: f64,
+}
+
 impl Program for Run<'_> {
     fn start(&self) {
         self.supervisor.start();
@@ -107,6 +119,7 @@ impl Run<'_> {
                 }
             }
         };
+
         let done = tokio::select! {
             done = work => done,
             never = metering => never,
@@ -153,6 +166,7 @@ impl Run<'_> {
         let Some(feed) = self.input.feed() else { return Ok(()) };
         self.is_in_tail_round.store(true, Ordering::Relaxed);
         let lines = feed.total() - self.tail_lines();
+
         let profile = &self.plan.profile;
         feed.release_up_to(lines as f64);
         let until = Instant::now() + (profile.work_time + profile.commit_interval) * 2;
@@ -175,6 +189,7 @@ impl Run<'_> {
         if !matches!(fault, Fault::Cluster(Scenario::DeadBootstrapHost) | Fault::StalledReads) {
             self.warm_up().await?;
         }
+
         let is_played = match fault {
             Fault::Cluster(scenario) => {
                 return self.play_scenario(scenario, &mut run.next_round).await;
@@ -201,8 +216,11 @@ impl Run<'_> {
                 missed_round != Some(self.plan.first_round)
             }
         };
-        Ok((!is_played)
-            .then(|| "the program did not send the request that the fault waits for".to_owned()))
+
+        if is_played {
+            return Ok(None);
+        }
+        Ok(Some("the program did not send the request that the fault waits for".to_owned()))
     }
 
     /// Waits until the group has an offset in each partition, as it has in production. Without one,
@@ -214,20 +232,23 @@ impl Run<'_> {
             self.supervisor.start();
             return Ok(());
         }
+
         self.start_program().await?;
-        let Some(feed) = self.input.feed().filter(|_| !self.plan.profile.commit_interval.is_zero())
-        else {
+        let Some(feed) = self.input.feed() else { return Ok(()) };
+        if self.plan.profile.commit_interval.is_zero() {
             return Ok(());
-        };
+        }
+
         feed.release_one_of_each_partition();
         let started_at = Instant::now();
         while started_at.elapsed() < self.plan.request_timeout {
             sleep(STEP_TIME).await;
             let groups = self.groups().await?;
             let offsets = current_offsets(&groups);
-            if feed.partitions().all(|partition| {
+            let has_all_offsets = feed.partitions().all(|partition| {
                 partition.is_empty() || committed_offset(&offsets, &partition.name).is_some()
-            }) {
+            });
+            if has_all_offsets {
                 break;
             }
         }
@@ -240,6 +261,7 @@ impl Run<'_> {
         next_round: &mut Option<usize>,
     ) -> anyhow::Result<Option<String>> {
         let exits = self.supervisor.status().exits;
+
         // A program may be careless with only some of its topics. Each of those gets a run in which
         // one of its leaders dies.
         let mut topic = None;
@@ -249,6 +271,7 @@ impl Run<'_> {
             topic = topics.iter().nth(round).map(String::as_str);
             *next_round = (round + 1 < topics.len()).then_some(round + 1);
         }
+
         let play = self
             .cluster
             .play(scenario, topic)
@@ -256,12 +279,14 @@ impl Run<'_> {
             .timeout(self.setup.args.timeout);
         let played = tokio::select! {
             played = play.program(self) => played?,
-            Err(error) = self.release_bursts_before_revocations(), if scenario == Scenario::Rebalance => return Err(error),
+            Err(error) = self.release_bursts_before_revocations(),
+                if scenario == Scenario::Rebalance => return Err(error),
         };
+
         // A program that exits in a rebalance has felt it, even though the other member is then
         // left without partitions.
         let has_exited = scenario == Scenario::Rebalance && self.supervisor.status().exits > exits;
-        Ok(played.not_tested.filter(|_| !has_exited))
+        Ok(if has_exited { None } else { played.not_tested })
     }
 
     /// Makes sure that the program has unfinished work when it loses its partitions.
@@ -278,6 +303,7 @@ impl Run<'_> {
             {
                 sleep(STEP_TIME / 10).await;
             }
+
             let hold = |api| {
                 self.cluster.intercept(Intercept::on(api), InterceptAction::delay(HEARTBEAT_DELAY))
             };
@@ -285,6 +311,7 @@ impl Run<'_> {
             if self.wait_for_trigger(self.plan.request_timeout, || held.iter().any(is_hit)).await {
                 timeout(HEARTBEAT_DELAY, self.wait_for_moment(0.5)).await.ok();
             }
+
             drop(held);
             sleep(STEP_TIME).await;
         }
@@ -295,9 +322,13 @@ impl Run<'_> {
     async fn refuse_writes(&self) -> anyhow::Result<Option<usize>> {
         let topics = self.output_topics();
         let has_transactions = self.plan.profile.usage.has_transactions;
+
+        // First come the rounds that refuse a single write, then one for each topic that refuses
+        // all writes, and then those at the tail of the input.
         let single_rounds = if has_transactions { 1 } else { SINGLE_REFUSALS * topics.len() };
         let tail_round = single_rounds + topics.len();
         let rounds = tail_round + self.plan.profile.tail.rounds();
+
         for (round, topic) in
             topics.into_iter().cycle().take(rounds).enumerate().skip(self.plan.first_round)
         {
@@ -305,6 +336,7 @@ impl Run<'_> {
                 // The previous round has used up the tail.
                 return Ok(Some(round));
             }
+
             if round > self.plan.first_round {
                 // The program may have stopped at the previous refusal. First it gets the chance to
                 // commit what it has not written.
@@ -314,12 +346,15 @@ impl Run<'_> {
             if round >= tail_round {
                 self.advance_to_tail().await?;
             }
+
             let writes = Intercept::on(ApiKey::Produce)
                 .topic(self.tail_topic(round, tail_round).unwrap_or(topic));
-            let is_played = match (round < single_rounds, has_transactions) {
-                (true, true) => self.refuse_one_transaction().await?,
-                (true, false) => self.refuse_one_write(writes).await?,
-                (false, _) => self.refuse_all_writes(writes).await?,
+            let is_played = if round >= single_rounds {
+                self.refuse_all_writes(writes).await?
+            } else if has_transactions {
+                self.refuse_one_transaction().await?
+            } else {
+                self.refuse_one_write(writes).await?
             };
             if !is_played {
                 return Ok(Some(round));
@@ -358,6 +393,7 @@ impl Run<'_> {
         let Some(_refusal) = self.hold(writes, InterceptAction::error(REFUSAL)).await? else {
             return Ok(false);
         };
+
         sleep(MIN_REFUSAL_TIME).await;
         self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, || {
             self.supervisor.status().exits > exits
@@ -379,6 +415,7 @@ impl Run<'_> {
             guards
                 .push(self.cluster.intercept(Intercept::on(ApiKey::Produce).topic(topic), action)?);
         }
+
         let is_played = self.provoke(|| guards.iter().any(is_hit)).await;
         if is_played {
             self.release_rest();
@@ -398,6 +435,7 @@ impl Run<'_> {
         let mut is_played =
             preloaded.is_empty() || self.start_with_held_fetches(&preloaded, held_topics).await?;
         self.warm_up().await?;
+
         // Only a restart shows all topics, because a changelog may not even exist at the first
         // start.
         self.release_burst(BURST_SHARE);
@@ -406,11 +444,13 @@ impl Run<'_> {
         // A program without a feed may have no work left. Any other one has shown its topics only
         // when it is at work again.
         is_played &= self.restart().await || self.input.feed().is_none();
+
         let mut topics: BTreeSet<_> =
             self.cluster.traffic().rereads.into_keys().map(|(topic, _)| topic).collect();
         if let [(only_input, _)] = &self.setup.args.feeds[..] {
             topics.remove(only_input);
         }
+
         for topic in &topics {
             self.stop_after_commit().await?;
             is_played &= self.start_with_held_fetches(&[topic], held_topics).await?;
@@ -434,6 +474,7 @@ impl Run<'_> {
             let fetches = Intercept::on(ApiKey::Fetch).topic(*topic);
             guards.push(self.cluster.intercept(fetches, InterceptAction::delay(LONG_HOLD))?);
         }
+
         let has_fetched = || guards.iter().any(is_hit);
         let has_started = tokio::select! {
             biased;
@@ -443,6 +484,7 @@ impl Run<'_> {
         if wait_until(self.plan.request_timeout, has_fetched).await {
             wait_until(LONG_HOLD, || self.is_done()).await;
         }
+
         let is_played = has_started || has_fetched();
         for (topic, guard) in topics.iter().zip(guards) {
             if is_hit(&guard) {
@@ -474,138 +516,175 @@ impl Run<'_> {
         } else {
             ApiKey::TxnOffsetCommit
         };
+
         let delayed = self.hold(Intercept::on(api), InterceptAction::delay(COMMIT_DELAY)).await?;
         let mut expired = 0;
         for member in self.groups().await?.into_iter().flat_map(|group| group.members) {
             expired += self.cluster.expire_client(&member.client_id).await?;
         }
+
         sleep(COMMIT_DELAY).await;
         Ok(delayed.is_some() && expired > 0)
     }
 
-    /// Returns the round that has met no request, if there is one.
+    /// Stops the program once in each round of a crash or of `deploy`, and starts it again. Returns
+    /// the round that has met no request, if there is one.
     async fn stop_repeatedly(
         &self,
         fault: Fault,
         stops: &mut Vec<String>,
     ) -> anyhow::Result<Option<usize>> {
-        use CrashPoint::{
-            AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
-        };
+        use CrashPoint::{AfterCommit, AfterFetch, BeforeWrite};
+
+        let topics = self.output_topics();
+        let rounds = self.stop_rounds(fault);
+        let can_lose_work =
+            matches!(fault, Fault::Crash(AfterCommit | BeforeWrite | AfterFetch) | Fault::Deploy);
+        let tail_rounds = if can_lose_work { self.plan.profile.tail.rounds() } else { 0 };
 
         let mut random = StdRng::seed_from_u64(self.plan.seed);
         let mut commit_period = None;
-        let drop_request = InterceptAction::lose_request;
-        let drop_response = InterceptAction::lose_response;
-        let topics = self.output_topics();
-        let has_database = self.setup.args.observe.is_some() || self.setup.args.reset.is_some();
-        let random_rounds = if has_database { RANDOM_ROUNDS_WITH_DATABASE } else { RANDOM_ROUNDS };
-        let rounds = match fault {
-            Fault::Crash(AfterCommit) => 4 * topics.len().max(1),
-            Fault::Crash(BeforeWrite) | Fault::Deploy => 2 * topics.len().max(2),
-            Fault::Crash(AfterWrite) => topics.len().max(2),
-            Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
-            _ => random_rounds + topics.len(),
-        };
-        let can_lose_work = matches!(
-            fault,
-            Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy
-        );
-        let tail_rounds = if can_lose_work { self.plan.profile.tail.rounds() } else { 0 };
-        for round in self.plan.first_round..rounds + tail_rounds {
-            if round > rounds.max(self.plan.first_round) {
+        for number in self.plan.first_round..rounds + tail_rounds {
+            if number > rounds.max(self.plan.first_round) {
                 // The previous round has used up the tail.
-                return Ok(Some(round));
+                return Ok(Some(number));
             }
-            let is_tail_round = round >= rounds;
+            let is_tail_round = number >= rounds;
             if is_tail_round {
                 self.advance_to_tail().await?;
             }
-            // Three faults have a second variant, which they play in every other round.
-            let delays_writes = (round % 2 == 1 || is_tail_round) && !topics.is_empty();
-            let writes = |turn: usize| {
-                Intercept::on(ApiKey::Produce)
-                    .topic(self.tail_topic(round, rounds).unwrap_or(topics[turn % topics.len()]))
-            };
+
             // Each round takes another part of the time that the program needs for a burst.
             let moment =
-                ((round % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
-            let trigger = match fault {
-                // Of each topic, only one write is held at first, which blocks one broker's
-                // connection. The other brokers then acknowledge later records, which misleads a
-                // program that commits the highest acknowledged offset.
-                Fault::Crash(AfterCommit) if delays_writes && round < rounds / 2 => {
-                    self.hold_until_commit(writes(round / 2).times(1), STEP_TIME).await?
-                }
-                Fault::Crash(AfterCommit) if delays_writes => {
-                    self.hold_until_commit(writes(round / 2), LONG_HOLD).await?
-                }
-                Fault::Crash(AfterCommit) => self.aim_at_commit(&mut commit_period).await?,
-                Fault::Crash(BeforeCommit) => {
-                    self.hold(Intercept::on(ApiKey::OffsetCommit), drop_request()).await?
-                }
-                Fault::Crash(BeforeWrite) => self.hold(writes(round / 2), drop_request()).await?,
-                Fault::Crash(AfterWrite) => self.hold(writes(round), drop_response()).await?,
-                Fault::Crash(InTransaction) => {
-                    self.hold(Intercept::on(ApiKey::EndTxn), drop_request()).await?
-                }
-                Fault::Crash(AfterTransaction) => {
-                    self.hold(Intercept::on(ApiKey::EndTxn), drop_response()).await?
-                }
-                // A producer sends within milliseconds. Only if it has to retry does it show
-                // whether the shutdown waits for it.
-                Fault::Deploy if delays_writes => {
-                    self.hold(
-                        writes(round / 2),
-                        InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS),
-                    )
-                    .await?
-                }
-                // A random moment seldom falls into the milliseconds before a write arrives, so a
-                // loss there would hardly ever repeat.
-                Fault::Crash(CrashPoint::AfterFetch)
-                    if (random_rounds..rounds).contains(&round) =>
-                {
-                    self.hold(writes(round), drop_request()).await?
-                }
-                _ => self.wait_for_moment(moment).await,
+                ((number % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
+            let delays_writes = (number % 2 == 1 || is_tail_round) && !topics.is_empty();
+            let round = StopRound { fault, number, delays_writes, moment };
+            let Some(trigger) = self.reach_stop(round, &mut commit_period).await? else {
+                return Ok(Some(number));
             };
-            let Some(Trigger { held }) = trigger else { return Ok(Some(round)) };
+
             // A producer without input can finish before its random moment.
             let is_running = !self.is_done();
-            if fault == Fault::Deploy {
-                self.supervisor.begin_downtime("the program gets SIGTERM");
-                let healing = async {
-                    wait_until(RETRY_TIME, || held.is_none()).await;
-                    drop(held);
-                };
-                tokio::join!(self.supervisor.stop(StopSignal::Terminate), healing).0?;
-            } else {
-                if delays_writes && fault == Fault::Crash(BeforeWrite) {
-                    // A program that does not wait for its write needs a moment to respond, or to
-                    // mark its record as sent. One that waits with a timeout needs longer. If it
-                    // commits offsets, `crash-after-commit` has tried that already.
-                    let is_long = !self.plan.profile.usage.commits && round / 2 < topics.len();
-                    wait_until(if is_long { LONG_HOLD } else { STEP_TIME }, || self.is_done())
-                        .await;
-                }
-                self.supervisor.begin_downtime("the program is killed");
-                self.supervisor.stop(StopSignal::Kill).await?;
-                drop(held);
-            }
+            self.stop_at(trigger, round).await?;
             self.supervisor.expire_sessions().await?;
             if is_running {
                 stops.push(self.describe_stop(fault).await?);
             }
+
             self.release(DOWNTIME_SHARE);
             self.restart().await;
-            if self.input.feed().is_some() && round + 1 < rounds {
+            if self.input.feed().is_some() && number + 1 < rounds {
                 // Otherwise every round would hit the first request after a start, with the same
                 // redelivered records.
                 sleep(STEP_TIME).await;
             }
         }
         Ok(None)
+    }
+
+    /// Returns how many rounds a crash or `deploy` has before those at the tail of the input.
+    fn stop_rounds(&self, fault: Fault) -> usize {
+        use CrashPoint::*;
+
+        let topics = self.output_topics().len();
+        match fault {
+            Fault::Crash(AfterCommit) => 4 * topics.max(1),
+            Fault::Crash(BeforeWrite) | Fault::Deploy => 2 * topics.max(2),
+            Fault::Crash(AfterWrite) => topics.max(2),
+            Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
+            _ => self.random_rounds() + topics,
+        }
+    }
+
+    fn random_rounds(&self) -> usize {
+        let has_database = self.setup.args.observe.is_some() || self.setup.args.reset.is_some();
+        if has_database { RANDOM_ROUNDS_WITH_DATABASE } else { RANDOM_ROUNDS }
+    }
+
+    /// Waits for the moment at which this round stops the program. `None` if the program has not
+    /// sent the request that marks it.
+    async fn reach_stop(
+        &self,
+        round: StopRound,
+        commit_period: &mut Option<Duration>,
+    ) -> anyhow::Result<Option<Trigger>> {
+        use CrashPoint::*;
+
+        let StopRound { fault, number, delays_writes, moment } = round;
+        let rounds = self.stop_rounds(fault);
+        let topics = self.output_topics();
+
+        let drop_request = InterceptAction::lose_request;
+        let drop_response = InterceptAction::lose_response;
+        let writes = |turn: usize| {
+            Intercept::on(ApiKey::Produce)
+                .topic(self.tail_topic(number, rounds).unwrap_or(topics[turn % topics.len()]))
+        };
+
+        match fault {
+            // Of each topic, only one write is held at first, which blocks one broker's connection.
+            // The other brokers then acknowledge later records, which misleads a program that
+            // commits the highest acknowledged offset.
+            Fault::Crash(AfterCommit) if delays_writes && number < rounds / 2 => {
+                self.hold_until_commit(writes(number / 2).times(1), STEP_TIME).await
+            }
+            Fault::Crash(AfterCommit) if delays_writes => {
+                self.hold_until_commit(writes(number / 2), LONG_HOLD).await
+            }
+            Fault::Crash(AfterCommit) => self.aim_at_commit(commit_period).await,
+            Fault::Crash(BeforeCommit) => {
+                self.hold(Intercept::on(ApiKey::OffsetCommit), drop_request()).await
+            }
+            Fault::Crash(BeforeWrite) => self.hold(writes(number / 2), drop_request()).await,
+            Fault::Crash(AfterWrite) => self.hold(writes(number), drop_response()).await,
+            Fault::Crash(InTransaction) => {
+                self.hold(Intercept::on(ApiKey::EndTxn), drop_request()).await
+            }
+            Fault::Crash(AfterTransaction) => {
+                self.hold(Intercept::on(ApiKey::EndTxn), drop_response()).await
+            }
+            // A producer sends within milliseconds. Only if it has to retry does it show whether
+            // the shutdown waits for it.
+            Fault::Deploy if delays_writes => {
+                let retriable = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
+                self.hold(writes(number / 2), retriable).await
+            }
+            // A random moment seldom falls into the milliseconds before a write arrives, so a loss
+            // there would hardly ever repeat.
+            Fault::Crash(AfterFetch) if (self.random_rounds()..rounds).contains(&number) => {
+                self.hold(writes(number), drop_request()).await
+            }
+            _ => Ok(self.wait_for_moment(moment).await),
+        }
+    }
+
+    /// Sends SIGTERM or kills the program, and ends the intercept of the trigger.
+    async fn stop_at(&self, trigger: Trigger, round: StopRound) -> anyhow::Result<()> {
+        let Trigger { held } = trigger;
+
+        if round.fault == Fault::Deploy {
+            self.supervisor.begin_downtime("the program gets SIGTERM");
+            let healing = async {
+                wait_until(RETRY_TIME, || held.is_none()).await;
+                drop(held);
+            };
+            let (stopped, ()) = tokio::join!(self.supervisor.stop(StopSignal::Terminate), healing);
+            return stopped;
+        }
+
+        if round.delays_writes && round.fault == Fault::Crash(CrashPoint::BeforeWrite) {
+            // A program that does not wait for its write needs a moment to respond, or to mark its
+            // record as sent. One that waits with a timeout needs longer. If it commits offsets,
+            // `crash-after-commit` has tried that already.
+            let is_long =
+                !self.plan.profile.usage.commits && round.number / 2 < self.output_topics().len();
+            wait_until(if is_long { LONG_HOLD } else { STEP_TIME }, || self.is_done()).await;
+        }
+
+        self.supervisor.begin_downtime("the program is killed");
+        self.supervisor.stop(StopSignal::Kill).await?;
+        drop(held);
+        Ok(())
     }
 
     /// Intercepts requests, and returns as soon as the first one has arrived. `None` if none has.
@@ -647,12 +726,14 @@ impl Run<'_> {
         if !self.is_at_tail() {
             self.wait_for_commit(self.plan.request_timeout).await;
         }
+
         let committed_at = Instant::now();
         if period.is_none() {
             sleep(STEP_TIME).await;
             self.wait_for_commit(self.plan.request_timeout).await;
         }
         sleep(period.get_or_insert(committed_at.elapsed()).saturating_sub(STEP_TIME)).await;
+
         let guard = self
             .cluster
             .intercept(Intercept::on(ApiKey::OffsetCommit), InterceptAction::lose_response())?;
@@ -671,6 +752,7 @@ impl Run<'_> {
             Input::Feed(_) => self.cluster.traffic().requests.fetches,
             _ => self.input.activity(&self.cluster.traffic()),
         };
+
         let before = received();
         let released_before = self.input.feed().map_or(0.0, Feed::released);
         let has_work = self.provoke(|| received() > before).await;
@@ -678,6 +760,7 @@ impl Run<'_> {
             Some(feed) => (feed.released() - released_before) / feed.total() as f64,
             None => BURST_SHARE,
         };
+
         // The square favours early moments, because the measured time of a quick program is mostly
         // waiting.
         sleep(self.plan.profile.work_time.mul_f64(burst * share * share)).await;
@@ -732,6 +815,7 @@ impl Run<'_> {
                 Some(format!("{}-{} at {}", offset.topic, offset.partition, offset.committed?))
             })
             .collect();
+
         Ok(match self.input {
             Input::Feed(feed) if offsets.is_empty() => {
                 format!("{verb} after {} lines of input.", feed.written())

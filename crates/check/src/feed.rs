@@ -41,14 +41,20 @@ pub(super) struct Feed {
 pub(super) struct PartitionFeed {
     /// The topic and the partition.
     pub(super) name: (String, i32),
-    /// With the position of each among the lines of all files.
-    records: Vec<(usize, NewRecord)>,
+    records: Vec<FeedRecord>,
     /// The line of each record, and the offsets of those that have been written.
     lines: Vec<LineIndex>,
     offsets: parking_lot::Mutex<Vec<i64>>,
     released: watch::Sender<usize>,
     written: AtomicUsize,
     end_offset: AtomicI64,
+}
+
+#[derive(Debug, Clone)]
+struct FeedRecord {
+    /// Its position among the lines of all files, which decides when it is released.
+    position: usize,
+    record: NewRecord,
 }
 
 impl Feed {
@@ -65,10 +71,12 @@ impl Feed {
         let mut partitions = Vec::new();
         let mut tasks = JoinSet::new();
         let mut lines_before = 0;
+
         for file in files {
             let records = file.encode(reader, registry).await?;
             let count = cluster.partition_count(&file.topic).unwrap_or(1);
             let mut by_partition = vec![(Vec::new(), Vec::new()); count.try_into()?];
+
             let withheld = if extent == Extent::Whole { 0 } else { records.len().div_ceil(10) };
             for (index, record) in records.iter().enumerate().take(records.len() - withheld) {
                 // All files advance together, so that each of them lasts for the whole run.
@@ -76,10 +84,14 @@ impl Feed {
                 let timestamp = Some(first_timestamp + i64::try_from(position)?);
                 let (records, lines) =
                     &mut by_partition[file.partition_of(index, record, count.try_into()?)];
-                records.push((position, NewRecord { timestamp, ..record.clone() }));
+                records.push(FeedRecord {
+                    position,
+                    record: NewRecord { timestamp, ..record.clone() },
+                });
                 lines.push(LineIndex(lines_before + index));
             }
             lines_before += records.len();
+
             for (number, (records, lines)) in (0..).zip(by_partition) {
                 let name = (file.topic.clone(), number);
                 let feed = Arc::new(PartitionFeed {
@@ -95,6 +107,7 @@ impl Feed {
                 partitions.push(feed);
             }
         }
+
         Ok(Self { partitions, released: 0.0.into(), tasks: tasks.into() })
     }
 
@@ -156,14 +169,14 @@ impl Feed {
     pub(super) fn released_lines(&self) -> usize {
         let released_of = |feed: &PartitionFeed| {
             let end = *feed.released.borrow();
-            feed.records.partition_point(|(position, _)| *position < end)
+            feed.records.partition_point(|record| record.position < end)
         };
         self.partitions().map(released_of).sum()
     }
 
     pub(super) fn release_one_of_each_partition(&self) {
         for feed in self.partitions() {
-            feed.release_before(feed.records.first().map_or(0, |(position, _)| position + 1));
+            feed.release_before(feed.records.first().map_or(0, |first| first.position + 1));
         }
     }
 
@@ -203,7 +216,7 @@ impl PartitionFeed {
     /// Whether it has further lines, and has written all that are released.
     pub(super) fn is_waiting_for_release(&self) -> bool {
         let next = self.records.get(self.written.load(Ordering::Acquire));
-        next.is_some_and(|(position, _)| *position >= *self.released.borrow())
+        next.is_some_and(|next| next.position >= *self.released.borrow())
     }
 
     fn release_before(&self, position: usize) {
@@ -213,24 +226,23 @@ impl PartitionFeed {
     async fn run(self: Arc<Self>, cluster: Arc<EmbeddedCluster>) -> Result<(), ClusterError> {
         let mut released = self.released.subscribe();
         let mut rest = &self.records[..];
-        while let Some((next, _)) = rest.first() {
+        while let Some(FeedRecord { position: next, .. }) = rest.first() {
             let due = released.wait_for(|due| due > next).await.map_or(usize::MAX, |due| *due);
+
             let mut batch = Vec::new();
             let mut bytes = 0;
-            for (_, record) in rest.iter().take_while(|(position, _)| *position < due) {
-                // With an estimate of the record's own fields.
-                bytes += record.key.as_deref().map_or(0, <[u8]>::len) + 16;
-                bytes += record.value.as_deref().map_or(0, <[u8]>::len);
-                for (name, value) in &record.headers {
-                    bytes += name.len() + value.as_deref().map_or(0, <[u8]>::len) + 8;
-                }
+            for FeedRecord { record, .. } in rest.iter().take_while(|record| record.position < due)
+            {
+                bytes += estimated_size(record);
                 if bytes > MAX_BATCH_BYTES && !batch.is_empty() {
                     break;
                 }
                 batch.push(record.clone());
             }
-            let first =
-                cluster.produce_within(&self.name.0, self.name.1, &batch, WRITE_TIMEOUT).await?;
+
+            let (topic, partition) = &self.name;
+            let first = cluster.produce_within(topic, *partition, &batch, WRITE_TIMEOUT).await?;
+
             self.offsets.lock().extend((first..).take(batch.len()));
             self.end_offset
                 .store(first.saturating_add_unsigned(batch.len() as u64), Ordering::Release);
@@ -239,4 +251,16 @@ impl PartitionFeed {
         }
         Ok(())
     }
+}
+
+/// Returns the size of a record in a batch. The constants are estimates for the fields that the
+/// format adds to each record and to each header.
+fn estimated_size(record: &NewRecord) -> usize {
+    let mut bytes = 16;
+    bytes += record.key.as_deref().map_or(0, <[u8]>::len);
+    bytes += record.value.as_deref().map_or(0, <[u8]>::len);
+    for (name, value) in &record.headers {
+        bytes += name.len() + value.as_deref().map_or(0, <[u8]>::len) + 8;
+    }
+    bytes
 }

@@ -76,11 +76,13 @@ impl FeedFile {
         registry: Option<&SchemaRegistry>,
     ) -> anyhow::Result<Cow<'_, [NewRecord]>> {
         let Some(registry) = registry else { return Ok(Cow::Borrowed(&self.records)) };
+
         let key =
             register(registry, &format!("{}-key", self.topic), self.key_schema.as_ref()).await?;
         let value =
             register(registry, &format!("{}-value", self.topic), self.value_schema.as_ref())
                 .await?;
+
         Ok(Cow::Owned(reader.encode(&self.records, key, value)?))
     }
 }

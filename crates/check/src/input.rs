@@ -68,7 +68,7 @@ impl Input {
     ) -> anyhow::Result<Infallible> {
         match self {
             Self::Feed(feed) => {
-                feed.wait_for_writers().await.context("cannot write the lines of --feed")?
+                feed.wait_for_writers().await.context("cannot write the lines of --feed")?;
             }
             Self::Drive(driver) => driver.run(environment, log).await.context("--drive failed")?,
             Self::None => {}
@@ -106,18 +106,20 @@ impl RequestDriver {
     async fn run(&self, environment: &Environment, log: &Output) -> anyhow::Result<()> {
         let start_copy = || {
             let output = Output::captured();
-            anyhow::Ok((
-                ChildProcess::spawn(environment.shell(&self.script), &output, log)?,
-                output,
-            ))
+            let child = ChildProcess::spawn(environment.shell(&self.script), &output, log)?;
+            anyhow::Ok((child, output))
         };
         let mut copies = (0..DRIVE_COPIES).map(|_| start_copy()).collect::<Result<Vec<_>, _>>()?;
+
         loop {
             sleep(DRIVE_INTERVAL).await;
             if self.is_stopped() {
                 return Ok(());
             }
+
             for (child, output) in &mut copies {
+                // The status is taken before the lines, so that the last ids of a copy that has
+                // ended are not lost.
                 let exit = child.exit_status();
                 self.ids.lock().extend(output.take_lines()?);
                 if let Some(status) = exit {

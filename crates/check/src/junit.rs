@@ -30,46 +30,58 @@ impl Display for JunitReport<'_> {
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"milena check\">"
         )?;
         for check in self.0 {
-            let name = Escaped(check.service.as_deref().unwrap_or("milena check"));
-            let cases = test_cases(check);
-            let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
-            writeln!(
-                f,
-                r#"  <testsuite name="{name}" tests="{}" failures="{}" errors="{}" skipped="{}" time="{:.3}">"#,
-                cases.len(),
-                count("failure"),
-                count("error"),
-                count("skipped"),
-                cases.iter().fold(0.0, |sum, case| sum + case.seconds)
-            )?;
-            for case in &cases {
-                writeln!(
-                    f,
-                    r#"    <testcase classname="{name}" name="{}" time="{:.3}">"#,
-                    case.name, case.seconds
-                )?;
-                let message = Escaped(&case.message);
-                let details = Escaped(&case.details);
-                let output = match case.element {
-                    Some(element) => {
-                        writeln!(
-                            f,
-                            r#"      <{element} message="{message}">{details}</{element}>"#
-                        )?;
-                        case.output
-                    }
-                    None => &case.details,
-                };
-                if !output.is_empty() {
-                    writeln!(f, "      <system-out>{}</system-out>", Escaped(output))?;
-                }
-                writeln!(f, "    </testcase>")?;
-            }
-            writeln!(f, "    <system-out>{}</system-out>", Escaped(check.summary()))?;
-            writeln!(f, "  </testsuite>")?;
+            write_suite(f, check)?;
         }
         writeln!(f, "</testsuites>")
     }
+}
+
+fn write_suite(f: &mut Formatter<'_>, check: &CheckReport) -> fmt::Result {
+    let name = check.service.as_deref().unwrap_or("milena check");
+    let cases = test_cases(check);
+    let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
+
+    write!(f, r#"  <testsuite name="{}" tests="{}" "#, Escaped(name), cases.len())?;
+    writeln!(
+        f,
+        r#"failures="{}" errors="{}" skipped="{}" time="{:.3}">"#,
+        count("failure"),
+        count("error"),
+        count("skipped"),
+        cases.iter().fold(0.0, |sum, case| sum + case.seconds)
+    )?;
+
+    for case in &cases {
+        write_case(f, name, case)?;
+    }
+
+    writeln!(f, "    <system-out>{}</system-out>", Escaped(check.summary()))?;
+    writeln!(f, "  </testsuite>")
+}
+
+fn write_case(f: &mut Formatter<'_>, suite: &str, case: &TestCase<'_>) -> fmt::Result {
+    let suite = Escaped(suite);
+    writeln!(
+        f,
+        r#"    <testcase classname="{suite}" name="{}" time="{:.3}">"#,
+        case.name, case.seconds
+    )?;
+
+    let output = match case.element {
+        Some(element) => {
+            let message = Escaped(&case.message);
+            let details = Escaped(&case.details);
+            writeln!(f, r#"      <{element} message="{message}">{details}</{element}>"#)?;
+            case.output
+        }
+        // A case that has passed has no element for its details.
+        None => &case.details,
+    };
+    if !output.is_empty() {
+        writeln!(f, "      <system-out>{}</system-out>", Escaped(output))?;
+    }
+
+    writeln!(f, "    </testcase>")
 }
 
 fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
@@ -92,10 +104,12 @@ fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
             output: &run.output_tail,
         });
     }
+
     // Most CI systems show only the output of a test case, and not that of its suite.
     if let Some(reference) = cases.first_mut() {
         reference.details.insert_str(0, &check.warning_lines());
     }
+
     let mut add = |names: &[&'static str], element, message: String| {
         let case = |name| TestCase {
             name,
@@ -105,13 +119,16 @@ fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
         };
         cases.extend(names.iter().copied().map(case));
     };
+
     add(&check.unfinished, "error", "The check ended before this run.".to_owned());
-    if check.verdict() != CheckVerdict::Passed
+
+    let has_played_no_fault = check.verdict() != CheckVerdict::Passed
         && check.unfinished.is_empty()
-        && check.runs.iter().all(|run| run.verdict == CheckVerdict::Passed)
-    {
+        && check.runs.iter().all(|run| run.verdict == CheckVerdict::Passed);
+    if has_played_no_fault {
         add(&["faults"], "error", "Undecided. No fault was played.".to_owned());
     }
+
     for (option, names) in &check.left_out {
         add(names, "skipped", format!("Left out by {option}."));
     }

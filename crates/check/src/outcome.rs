@@ -34,13 +34,15 @@ impl RunOutcome {
     /// Keeps the worse of two runs with the same fault. A pass counts the stops of all runs, but
     /// any other verdict lists only those of its own run, because they explain it.
     pub(super) fn merge(&mut self, mut later: Self) {
-        if later.judgement.verdict >= self.judgement.verdict {
-            if later.judgement.verdict == CheckVerdict::Passed {
-                later.stops.splice(..0, self.stops.drain(..));
-                later.rounds.splice(..0, self.rounds.drain(..));
-            }
-            *self = later;
+        if later.judgement.verdict < self.judgement.verdict {
+            return;
         }
+
+        if later.judgement.verdict == CheckVerdict::Passed {
+            later.stops.splice(..0, self.stops.drain(..));
+            later.rounds.splice(..0, self.rounds.drain(..));
+        }
+        *self = later;
     }
 }
 
@@ -59,9 +61,11 @@ impl CommandLine {
     pub(super) fn repeat(&self, fault: Option<&str>, seed: u64, secrets: &Secrets) -> String {
         const REPLACED: [&str; 7] =
             ["--attempts", "--scenario", "--seed", "--json", "--html", "--junit", "--logs"];
+
         let words = &self.words;
         let (options, program) =
             words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+
         let mut options = options.iter();
         let mut kept = Vec::new();
         while let Some(word) = options.next() {
@@ -72,6 +76,7 @@ impl CommandLine {
                 _ => kept.push(word.clone()),
             }
         }
+
         if let Some(name) = fault {
             kept.extend(
                 ["--attempts", &REPEAT_ATTEMPTS.to_string(), "--scenario", name].map(str::to_owned),
@@ -80,6 +85,7 @@ impl CommandLine {
         kept.extend(["--seed".to_owned(), seed.to_string()]);
         kept.extend(self.unnamed_service.clone());
         kept.extend_from_slice(program);
+
         kept.iter().map(|word| quote(&secrets.hide(word))).collect::<Vec<_>>().join(" ")
     }
 }
@@ -104,7 +110,10 @@ mod tests {
         };
         assert_eq!(
             line.repeat(Some("deploy"), 7, &Secrets::default()),
-            r"milena check --observe 'echo '\''a'\''' --attempts 10 --scenario deploy --seed 7 -- run --seed 2"
+            concat!(
+                r"milena check --observe 'echo '\''a'\''' ",
+                "--attempts 10 --scenario deploy --seed 7 -- run --seed 2"
+            )
         );
     }
 }

@@ -113,10 +113,13 @@ pub(super) async fn run_to_end(
     let output = Output::captured();
     let errors = Output::tail_only(None);
     let mut child = ChildProcess::spawn(command, &output, &errors)?;
+
     wait_until(timeout, || child.has_ended()).await;
     let status =
         child.exit_status().with_context(|| format!("it did not end within {timeout:?}"))?;
     ensure!(status.success(), CommandFailure { status, errors: errors.tail() });
+
+    // The last line counts even without a line break.
     output.append(b"\n");
     Ok(CommandOutput { lines: output.take_lines()?, errors: errors.tail() })
 }
@@ -139,6 +142,7 @@ impl ChildProcess {
         let (out_pipe, out) = io::pipe()?;
         let (error_pipe, error) = io::pipe()?;
         let readers = [stdout.collect(out_pipe)?, stderr.collect(error_pipe)?];
+
         start_process_group(command.stdin(Stdio::null()).stdout(out).stderr(error));
         let child = command.spawn()?;
         Ok(Self { _guard: ExitGuard::for_process_group(&child), child, readers })
@@ -154,7 +158,10 @@ impl ChildProcess {
     /// The exit status, once the first process has failed or all have ended.
     pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
         let status = self.child.try_wait().ok()??;
-        (!status.success() || self.has_ended()).then_some(status)
+        if status.success() && !self.has_ended() {
+            return None;
+        }
+        Some(status)
     }
 
     /// Sends SIGTERM, and kills the processes after `grace`. Returns false if that was needed.
@@ -235,6 +242,7 @@ impl Output {
     pub(super) fn take_lines(&self) -> anyhow::Result<Vec<String>> {
         let OutputState { kept, .. } = &mut *self.state.lock();
         ensure!(kept.len() < self.max_bytes, "it printed more than {} MiB", self.max_bytes >> 20);
+
         let bytes = kept.make_contiguous();
         let end = memchr::memrchr(b'\n', bytes).unwrap_or(0);
         let lines = bytes[..end].split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
@@ -247,6 +255,7 @@ impl Output {
         let OutputState { kept, log, .. } = &mut *self.state.lock();
         kept.extend(bytes);
         kept.drain(..kept.len().saturating_sub(self.max_bytes));
+
         if let Some(LogFile { file, printer }) = log
             && let Err(error) = file.write_all(bytes)
         {

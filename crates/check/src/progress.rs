@@ -15,8 +15,8 @@ use crate::printer::Printer;
 /// minutes.
 const MAX_SILENCE: Duration = Duration::from_secs(30);
 
-/// Something that may be wrong with the set-up, although the check cannot be sure yet. Each is told
-/// once.
+/// Something that may be wrong with the set-up, although the check cannot be sure yet. Each is
+/// printed only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Notice {
     NotAtWork,
@@ -30,7 +30,7 @@ pub(super) struct Progress {
     printer: &'static dyn Printer,
     secrets: Secrets,
     printed_at: Mutex<Instant>,
-    told: Mutex<BTreeSet<Notice>>,
+    printed_notices: Mutex<BTreeSet<Notice>>,
 }
 
 impl Progress {
@@ -43,7 +43,7 @@ impl Progress {
             printer,
             secrets,
             printed_at: Instant::now().into(),
-            told: Mutex::default(),
+            printed_notices: Mutex::default(),
         })
     }
 
@@ -74,7 +74,7 @@ impl Progress {
     }
 
     pub(super) fn notify(&self, notice: Notice, text: &str) {
-        if self.told.lock().insert(notice) {
+        if self.printed_notices.lock().insert(notice) {
             self.say(text);
         }
     }

@@ -84,6 +84,7 @@ impl Proxy {
             answers_errors: false.into(),
             failure: Mutex::default(),
         });
+
         let proxy = Self { address: socket.local_addr()?, shared, server: JoinSet::new().into() };
         proxy.listen(socket).await?;
         Ok(proxy)
@@ -168,23 +169,26 @@ async fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     }
 }
 
+/// Whether `accept` has failed only because the client has already given up that connection.
+fn is_closed_by_client(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset)
+}
+
 impl ProxyState {
     async fn serve(self: Arc<Self>, listener: TcpListener) {
         let mut connections = JoinSet::new();
         loop {
+            let has_room = connections.len() < MAX_CONNECTIONS.into();
             let accepted = tokio::select! {
-                accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS.into() => accepted,
+                accepted = listener.accept(), if has_room => accepted,
                 Some(_) = connections.join_next() => continue,
             };
+
             match accepted {
                 Ok((client, _)) => {
-                    _ = connections.spawn(Arc::clone(&self).connect(ProxySocket::new(client)))
+                    _ = connections.spawn(Arc::clone(&self).connect(ProxySocket::new(client)));
                 }
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
-                    ) => {}
+                Err(error) if is_closed_by_client(&error) => {}
                 Err(error) => {
                     let name = &self.dependency.name;
                     *self.failure.lock() =
@@ -208,6 +212,7 @@ impl ProxyState {
                 return;
             }
         };
+
         let connection = ProxyConnection {
             proxy: &self,
             turn: Mutex::default(),
@@ -215,15 +220,17 @@ impl ProxyState {
         };
         let (from_client, to_client) = client.stream.split();
         let (from_server, to_server) = server.stream.split();
+
         let forwarding = async {
             tokio::try_join!(
                 connection.forward_requests(from_client, to_server),
                 connection.forward_responses(from_server, to_client)
             )
         };
+        let is_cut_off = |gate| matches!(gate, Gate::Closed | Gate::AnswersError);
         let has_ended_in_order = tokio::select! {
             biased;
-            () = wait_for_gate(&connection.gate, |gate| matches!(gate, Gate::Closed | Gate::AnswersError)) => false,
+            () = wait_for_gate(&connection.gate, is_cut_off) => false,
             forwarded = forwarding => forwarded.is_ok(),
         };
         client.has_ended_in_order = has_ended_in_order;
@@ -335,7 +342,8 @@ impl ProxyConnection<'_> {
             if self.turn.lock().record_request() {
                 let traffic = &mut *self.proxy.traffic.lock();
                 traffic.protocols.record(protocol);
-                (traffic.steps, traffic.unanswered) = (traffic.steps + 1, traffic.unanswered + 1);
+                traffic.steps += 1;
+                traffic.unanswered += 1;
             }
             server.write_all(&buffer[..length]).await?;
         }
@@ -357,6 +365,7 @@ impl ProxyConnection<'_> {
                 set_gate(&self.gate, Gate::HoldsResponse);
                 wait_for_gate(&self.gate, |gate| gate == Gate::Open).await;
             }
+
             self.end_step();
             if length == 0 {
                 return client.shutdown().await;
@@ -368,7 +377,7 @@ impl ProxyConnection<'_> {
     fn end_step(&self) {
         if self.turn.lock().record_response() {
             let traffic = &mut *self.proxy.traffic.lock();
-            traffic.unanswered = traffic.unanswered - 1;
+            traffic.unanswered -= 1;
             traffic.answered_at = Some(Instant::now());
         }
     }

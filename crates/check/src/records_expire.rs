@@ -101,6 +101,7 @@ impl Run<'_> {
             .await?
             .all()
             .context("cannot delete records of the input")?;
+
         drop(
             self.supervisor.record_fault("retention deletes records beyond the committed offsets"),
         );

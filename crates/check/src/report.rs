@@ -1,4 +1,5 @@
-//! [`CheckReport`]: what a check publishes, as text, JSON and HTML. All its texts have passed [`Secrets::hide`].
+//! [`CheckReport`]: what a check publishes, as text, JSON and HTML. All its texts have passed
+//! [`Secrets::hide`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -88,6 +89,7 @@ impl CheckReport {
             remarks: &run.remarks,
             output_tail: &run.output_tail,
         });
+
         let command = self.command.join(" ");
         let summary = format!("{}\n{}", self.verdict_line(), self.caveats());
         HtmlReport {
@@ -114,6 +116,7 @@ impl CheckReport {
         for (option, names) in &self.left_out {
             text += &format!("Left out by {option}: {}.\n", names.join(", "));
         }
+
         if !self.unfinished.is_empty() {
             text += &format!("Interrupted before the end of: {}.\n", self.unfinished.join(", "));
         }
@@ -123,6 +126,7 @@ impl CheckReport {
         if !self.kinds_not_played.is_empty() {
             text += &format!("Not tried: {}.\n", self.kinds_not_played.join("; "));
         }
+
         text + &self.warning_lines()
     }
 
@@ -131,6 +135,7 @@ impl CheckReport {
     }
 
     fn verdict_line(&self) -> String {
+        // The first run is the reference, which is no fault.
         let count = |verdict| self.runs.iter().skip(1).filter(|run| run.verdict == verdict).count();
         let left_out = match self.left_out.values().map(Vec::len).sum() {
             0_usize => String::new(),
@@ -141,6 +146,7 @@ impl CheckReport {
             1 => ", with a warning".to_owned(),
             count => format!(", with {count} warnings"),
         };
+
         format!(
             "Verdict: {}{warnings}. Faults: {} passed, {} failed, {} undecided{left_out}. Seed: \
              {}.",
@@ -161,6 +167,8 @@ impl RunReport {
         secrets: &Secrets,
     ) -> Self {
         let RunOutcome { scenario, description, judgement, stops, rounds, .. } = outcome;
+        let are_all_stops = rounds.iter().all(|round| round.action.stops_program());
+
         let mut run = Self {
             scenario,
             description,
@@ -169,11 +177,7 @@ impl RunReport {
             facts: judgement.facts.iter().map(|fact| secrets.hide(&fact.to_string())).collect(),
             advice: judgement.advice.iter().map(ToString::to_string).collect(),
             stops,
-            stop_label: if rounds.iter().all(|round| round.action.stops_program()) {
-                "Stop"
-            } else {
-                "Round"
-            },
+            stop_label: if are_all_stops { "Stop" } else { "Round" },
             missing: outcome.missing,
             unexpected: outcome.unexpected,
             duplicates: outcome.duplicates,
@@ -183,6 +187,7 @@ impl RunReport {
             remarks: Vec::new(),
             report: outcome.report,
         };
+
         run.remarks = run.label_lines(&judgement);
         run
     }
@@ -227,10 +232,14 @@ impl RunReport {
     pub(super) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let has_passed = self.verdict == CheckVerdict::Passed;
-        if self.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty()) {
+
+        let shows_fault =
+            self.verdict == CheckVerdict::Failed || (!has_passed && !self.stops.is_empty());
+        if shows_fault {
             lines.push(format!("Fault: {}.", self.description));
             lines.extend(self.numbered_stops().map(|stop| format!("  {stop}")));
         }
+
         lines.extend(self.facts.iter().cloned());
         lines.extend(self.advice.iter().map(|advice| format!("Advice: {advice}")));
         if !has_passed {
@@ -248,9 +257,11 @@ impl fmt::Display for RunReport {
             format!(" (played {})", times(self.stops.len()))
         };
         writeln!(f, "{:<26} {}{rounds}", self.scenario, self.verdict)?;
+
         for line in self.lines().iter().flat_map(|text| text.lines()) {
             writeln!(f, "  {line}")?;
         }
+
         if self.shows_output && !self.output_tail.is_empty() {
             writeln!(f, "  The end of the program's output:")?;
             self.output_tail

@@ -31,7 +31,7 @@ use super::rules::reference::Reference;
 use super::rules::result::{RunResult, StreamsApplications};
 use super::rules::steps::StepRound;
 use super::rules::story::{FaultEvent, ProcessEnd, RunHistory};
-use super::rules::verdict::{Guarantee, RunFacts, has_unplanned_outage};
+use super::rules::verdict::{EndedWait, Guarantee, RunFacts, has_unplanned_outage};
 use super::run_dir::RunDir;
 use super::setup::{Recipient, Setup};
 use super::supervisor::{Phase, StopSignal, Supervisor};
@@ -161,9 +161,11 @@ pub(super) async fn execute(
     let cluster = &Arc::new(setup.start_cluster(has_dead_host).await?);
     let dir = RunDir::new().context("cannot create the directory of the run")?;
     let proxies = &setup.start_proxies().await?;
+
     let program_environment =
         &setup.environment(plan.kind.name(), cluster, &dir, Recipient::Program(proxies))?;
     let environment = &setup.environment(plan.kind.name(), cluster, &dir, Recipient::Scripts)?;
+
     let initial_lines = setup.reset(environment, plan.kind == RunKind::Steady).await?;
     cluster.start_journal();
     let extent =
@@ -185,6 +187,7 @@ pub(super) async fn execute(
         environment,
         progress,
     };
+
     let finished = tokio::select! {
         finished = Box::pin(run.perform(initial_lines)) => finished,
         error = wait_for_failure(proxies) => Err(error),
@@ -213,9 +216,10 @@ impl Run<'_> {
             &self.criteria.guarantee.ignored_topics,
         );
         let mut run = FinishedRun { initial_lines, ..FinishedRun::default() };
+
         match self.plan.kind {
             RunKind::Fault(fault) => {
-                self.perform_with_fault(fault, &mut collector, &mut run).await?
+                self.perform_with_fault(fault, &mut collector, &mut run).await?;
             }
             RunKind::Steps => {
                 self.show("counting the steps at the dependencies");
@@ -224,12 +228,14 @@ impl Run<'_> {
             }
             _ => self.perform_without_faults(&mut collector, &mut run).await?,
         }
+
         run.profile.startup_time = self.supervisor.status().startup_time.unwrap_or_default();
         run.facts.had_unplanned_outage = has_unplanned_outage(&run.report.timeline);
         run.facts.resumes_transactions = self.supervisor.status().expired.transactions > 0
             && self.cluster.traffic().requests.late_transaction_commits > 0;
         run.facts.usage = run.profile.usage.clone();
         run.facts.history = self.history(&run);
+
         run.other_topics = self.cluster.traffic().written_topics;
         run.other_topics.retain(|topic| !collector.result.topics.contains_key(topic));
         collector.result.period =
@@ -253,6 +259,7 @@ impl Run<'_> {
                 end,
             });
         }
+
         let Some(feed) = self.input.feed() else {
             return RunHistory { faults, ..RunHistory::default() };
         };
@@ -278,6 +285,7 @@ impl Run<'_> {
     ) -> anyhow::Result<()> {
         self.start_program().await?;
         self.show("running without faults");
+
         let before = self.cluster.traffic().requests;
         let written_before_feed = if self.input.feed().is_some() {
             self.count_written_records().await?
@@ -285,11 +293,12 @@ impl Run<'_> {
             BTreeMap::new()
         };
         let mut has_group = self.groups().await?.iter().any(|group| !group.members.is_empty());
+
         let feeding = async {
             match (self.input, self.plan.kind) {
                 (Input::Feed(feed), RunKind::Steady) => self.feed_steadily(feed).await,
                 (Input::Feed(_), RunKind::Confirmation(time)) => {
-                    self.with_metered_input(sleep(time)).await
+                    self.with_metered_input(sleep(time)).await;
                 }
                 (Input::Feed(feed), _) => feed.write_as_backlog().await,
                 (Input::Drive(driver), _) => {
@@ -301,8 +310,10 @@ impl Run<'_> {
             Ok(())
         };
         tokio::try_join!(feeding, self.wait_for_result(self.plan.patience, collector, run))?;
+
         let groups = self.groups().await?;
         has_group |= groups.iter().any(|group| !group.members.is_empty());
+
         // A commit at the start or at the shutdown is none that a fault could wait for.
         let ClientTraffic {
             requests,
@@ -311,6 +322,7 @@ impl Run<'_> {
             topics_without_acks_all,
             ..
         } = self.cluster.traffic();
+
         let streams = self.streams_applications().await?;
         let written = self.count_written_records().await?;
         // A fault would wait in vain for a write that the program makes only at its start, before
@@ -320,6 +332,7 @@ impl Run<'_> {
         let written_topics = fault_targets(written_topics, |topic| {
             streams.is_internal_topic(topic) || is_written_only_at_start(topic)
         });
+
         run.profile.usage = Usage {
             topics_without_acks_all: &written_topics & &topics_without_acks_all,
             has_group,
@@ -328,10 +341,12 @@ impl Run<'_> {
             awaits_acknowledgements,
             written_topics,
         };
+
         let mut output = collector.whole_output();
         output.topics.retain(|topic, _| run.profile.usage.written_topics.contains(topic));
         run.profile.tail = Tail::new(&output, self.input.feed().map_or(0, Feed::total));
         run.profile.commits_reach_end = run.facts.last.commits == Commits::AtEnd;
+
         self.stop_and_compare(collector, run).await?;
         run.profile.flushes_at_shutdown =
             self.input.feed().is_some() && collector.version > run.facts.last.result_version;
@@ -349,6 +364,7 @@ impl Run<'_> {
         run.facts.not_played = self.with_metered_input(self.play(fault, run)).await?;
         run.facts.fault = Some(fault);
         run.fault_time = started_at.elapsed();
+
         // The last lines may cause no write at all. That leaves a doubt only if the comparison
         // cannot see a loss in the earlier rounds.
         if self.is_in_tail_round.load(Ordering::Relaxed)
@@ -357,6 +373,7 @@ impl Run<'_> {
         {
             run.facts.not_played = None;
         }
+
         if let Input::Drive(driver) = self.input {
             let accepted = driver.accepted();
             let is_accepting = || driver.accepted() > accepted;
@@ -365,8 +382,11 @@ impl Run<'_> {
             } else {
                 self.setup.args.timeout
             };
+
+            // A program that accepts no more requests after the fault gets one restart.
             if !wait_until(limit, is_accepting).await {
-                run.facts.before_restart = Some((Ending::TimedOut, Sample::default()));
+                run.facts.before_restart =
+                    Some(EndedWait { ending: Ending::TimedOut, last: Sample::default() });
                 self.stop_and_compare(collector, run).await?;
                 self.supervisor.preserve_output();
                 if !self.restart().await {
@@ -375,6 +395,7 @@ impl Run<'_> {
             }
             driver.stop();
         }
+
         let has_proven_loss = self
             .report()
             .await?
@@ -395,20 +416,28 @@ impl Run<'_> {
         self.wait_for_result(first_patience, collector, run).await?;
         self.stop_and_compare(collector, run).await?;
 
-        // A restart would only stop at the same offsets.
-        if !run.facts.log_starts.is_empty()
-            && ExpiryResponse::of(
-                &run.facts.log_starts,
-                &self.history(run),
-                run.facts.last.is_fetched,
-            ) == Some(ExpiryResponse::Stopped)
-        {
-            return Ok(());
+        self.restart_if_incomplete(patience, collector, run).await
+    }
+
+    /// Gives a stopped program that has left work undone another start. Only that shows whether
+    /// what is missing is lost, or whether the program has merely stopped working.
+    async fn restart_if_incomplete(
+        &self,
+        patience: Patience,
+        collector: &mut Collector,
+        run: &mut FinishedRun,
+    ) -> anyhow::Result<()> {
+        let RunFacts { ending, last, .. } = run.facts;
+
+        if !run.facts.log_starts.is_empty() {
+            let response =
+                ExpiryResponse::of(&run.facts.log_starts, &self.history(run), last.is_fetched);
+            // A restart would only stop at the same offsets.
+            if response == Some(ExpiryResponse::Stopped) {
+                return Ok(());
+            }
         }
 
-        // Only a restart shows whether what is missing is lost, or whether the program has merely
-        // stopped working.
-        let RunFacts { ending, last, .. } = run.facts;
         // A library goes on fetching for a program that hangs. If the rest of the input has no
         // output, only the commits show that hang.
         let has_stopped_committing = ending == Ending::TimedOut
@@ -417,18 +446,19 @@ impl Run<'_> {
         let has_work_left = self.criteria.guarantee.missing(&run.difference) > 0
             || !last.is_fetched
             || has_stopped_committing;
+
         if has_work_left
             && ending != Ending::Livelock
             && self.supervisor.status().phase != Phase::Finished
         {
-            run.facts.before_restart = Some((ending, last));
+            run.facts.before_restart = Some(EndedWait { ending, last });
             self.supervisor.preserve_output();
             self.restart().await;
             let patience = if ending.is_early() { patience } else { Patience::UntilDone };
             self.wait_for_result(patience, collector, run).await?;
             self.stop_and_compare(collector, run).await?;
         } else if has_hung_until_shutdown(ending, last, &self.plan.profile) {
-            run.facts.before_restart = Some((ending, last));
+            run.facts.before_restart = Some(EndedWait { ending, last });
         }
         Ok(())
     }
@@ -438,6 +468,7 @@ impl Run<'_> {
         self.supervisor.start();
         let is_first_run = self.plan.kind == RunKind::Steady;
         let timeout = self.setup.args.timeout;
+
         let is_rejected = || {
             let requests = self.cluster.traffic().requests;
             requests.total == 0 && requests.rejections >= MAX_REJECTIONS
@@ -449,6 +480,7 @@ impl Run<'_> {
                 || status.exits >= MAX_FAILED_STARTS
                 || (is_first_run && is_rejected())
         };
+
         if !wait_until(timeout.min(NOTICE_TIME), is_decided).await && timeout > NOTICE_TIME {
             if is_first_run && let Some(reason) = self.explain_idleness() {
                 self.progress.notify(
@@ -458,23 +490,30 @@ impl Run<'_> {
             }
             wait_until(timeout - NOTICE_TIME, is_decided).await;
         }
+
         let status = self.supervisor.status();
         if status.startup_time.is_some() {
             return Ok(());
-        } else if status.exits >= MAX_FAILED_STARTS {
+        }
+        if status.exits >= MAX_FAILED_STARTS {
             let rejection =
                 self.explain_rejection().map(|text| format!(". {text}")).unwrap_or_default();
             bail!(
                 "the program exited {MAX_FAILED_STARTS} times before it began to work{rejection}"
             );
-        } else if !is_first_run {
+        }
+        if !is_first_run {
             bail!(
                 "the program did not begin to work within --timeout, although it did in its first \
                  run. If the machine is overloaded, raise --timeout. Otherwise it is a rare race, \
                  in the program or in its client library"
             );
         }
-        self.explain_idleness().map_or(Ok(()), |reason| Err(anyhow!(reason)))
+
+        match self.explain_idleness() {
+            Some(reason) => Err(anyhow!(reason)),
+            None => Ok(()),
+        }
     }
 
     /// Returns why the program does not count as being at work.
@@ -482,6 +521,7 @@ impl Run<'_> {
         let traffic = self.cluster.traffic();
         let variable = &self.setup.args.env;
         let unread = self.input.unread_partitions(&traffic);
+
         Some(match (self.input, self.explain_rejection()) {
             (_, Some(rejection)) if traffic.requests.total == 0 => {
                 format!("the program cannot connect. {rejection}")
@@ -517,12 +557,10 @@ impl Run<'_> {
 
     /// Returns two sentences, if a broker has rejected a connection of the program.
     fn explain_rejection(&self) -> Option<String> {
-        let remedy = match self.setup.args.secured {
-            true => {
-                "With --secured, it must use SASL_SSL with {ca-file}, {sasl.user} and \
-                 {sasl.password}"
-            }
-            false => "If it needs TLS and a login, add --secured",
+        let remedy = if self.setup.args.secured {
+            "With --secured, it must use SASL_SSL with {ca-file}, {sasl.user} and {sasl.password}"
+        } else {
+            "If it needs TLS and a login, add --secured"
         };
         Some(format!(
             "A broker has rejected its connection: {}. {remedy}",
@@ -566,22 +604,17 @@ impl Run<'_> {
         let mut completion = Completion::new(self.plan.profile.clone(), timeout, patience);
         let started_at = Instant::now();
         let exits = self.supervisor.status().exits;
-        let mut compared = (None, None);
+        let mut compared_version = None;
+        let mut missing = None;
+
         run.facts.ending = loop {
             // A long wait needs no frequent samples, and reading a large result must leave the
             // processor to the program.
             sleep((started_at.elapsed() / 25).clamp(MIN_SAMPLE_INTERVAL, MAX_SAMPLE_INTERVAL))
                 .await;
-            // Suppose that an old library commits with a request that Kafka 4 has removed. Here it
-            // would never commit, and so it would pass all faults that catch a wrong commit,
-            // although it does commit on its own cluster.
-            if let Some(reason) = self.cluster.traffic().last_unsupported_request {
-                bail!(
-                    "a broker has refused a request of the program: {reason}. The check's brokers \
-                     have the versions of Kafka 4, so upgrade the client library, or set the \
-                     version of Kafka in its settings"
-                );
-            }
+
+            self.require_supported_requests()?;
+
             // The commits are read before the result. Otherwise a result from before the last
             // commit could look final.
             let groups = self.groups().await?;
@@ -590,28 +623,30 @@ impl Run<'_> {
             collector
                 .read_topics(self.cluster, &self.setup.args, &self.streams_applications().await?)
                 .await?;
+
             // While the program runs, its database may be locked.
             let observed = self.setup.observe(self.environment).await;
             let observe_error = observed
                 .map(|observed| self.collect_observed(observed, collector, started_at.elapsed()))
                 .err();
+
             let has_handled_input = match self.input {
                 Input::Drive(driver) => driver.is_stopped(),
                 _ => sample.commits == Commits::AtEnd,
             };
             sample.is_unobserved =
                 observe_error.is_some() && !self.setup.has_observed() && has_handled_input;
-            if self.input.is_exhausted() && compared.0 != Some(collector.version) {
-                let difference = self.compare(&collector.result)?;
-                let missing = |difference: Difference| {
-                    self.criteria.guarantee.missing(&difference) + difference.missing_beyond_ids()
-                };
-                compared = (Some(collector.version), difference.map(missing));
+
+            if self.input.is_exhausted() && compared_version != Some(collector.version) {
+                missing = self.count_missing(&collector.result)?;
+                compared_version = Some(collector.version);
             }
+
             sample.result_version = collector.version;
-            sample.missing = compared.1;
+            sample.missing = missing;
             run.facts.last = sample;
             let ending = completion.update(started_at.elapsed(), sample);
+
             if self.plan.kind == RunKind::Steady {
                 self.notify_of_doubts(
                     started_at.elapsed(),
@@ -620,6 +655,7 @@ impl Run<'_> {
                     &completion,
                 );
             }
+
             let is_finished = match self.input {
                 Input::Feed(_) => false,
                 Input::Drive(_) => sample.missing == Some(0),
@@ -628,6 +664,7 @@ impl Run<'_> {
                     has_exited || (sample.missing.is_none() && run.facts.fault.is_some())
                 }
             };
+
             if is_finished {
                 break Ending::Finished;
             } else if let Some(ending) = ending
@@ -642,9 +679,30 @@ impl Run<'_> {
                 ));
             }
         };
+
         run.facts.keeps_exiting = self.supervisor.status().exits > exits;
         run.profile = completion.profile;
         Ok(())
+    }
+
+    /// Suppose that an old library commits with a request that Kafka 4 has removed. Here it would
+    /// never commit, and so it would pass all faults that catch a wrong commit, although it does
+    /// commit on its own cluster.
+    fn require_supported_requests(&self) -> anyhow::Result<()> {
+        if let Some(reason) = self.cluster.traffic().last_unsupported_request {
+            bail!(
+                "a broker has refused a request of the program: {reason}. The check's brokers \
+                 have the versions of Kafka 4, so upgrade the client library, or set the version \
+                 of Kafka in its settings"
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns how many expected items the result still lacks; `None` if nothing is expected.
+    fn count_missing(&self, result: &RunResult) -> anyhow::Result<Option<u64>> {
+        let Some(difference) = self.compare(result)? else { return Ok(None) };
+        Ok(Some(self.criteria.guarantee.missing(&difference) + difference.missing_beyond_ids()))
     }
 
     /// Takes the lines of `--observe`. If it has only printed an error although the program is at
@@ -674,7 +732,10 @@ impl Run<'_> {
     ) {
         let is_late = elapsed >= NOTICE_TIME && self.input.is_exhausted();
         let (committed, committed_at) = completion.last_commit();
-        if let Some(error) = observe_error.filter(|_| !self.setup.has_observed()) {
+
+        if let Some(error) = observe_error
+            && !self.setup.has_observed()
+        {
             if is_late || (committed > 0 && elapsed >= NOTICE_TIME / 3) {
                 self.progress.notify(
                     Notice::ObserveFails,
@@ -694,6 +755,7 @@ impl Run<'_> {
             );
             self.progress.notify(Notice::NoResult, &text);
         }
+
         if is_late
             && self.setup.args.rate.is_none()
             && sample.commits != Commits::AtEnd
@@ -726,18 +788,22 @@ impl Run<'_> {
         let Some(feed) = self.input.feed() else {
             return Sample { is_fetched: true, ..Sample::default() };
         };
+
         let traffic = self.cluster.traffic();
         let offsets = current_offsets(groups);
         let mut sample = Sample { fed: feed.written(), ..Sample::default() };
         let is_written = sample.fed == feed.total();
+
         // Kafka Streams is not done before it has also committed its repartition topics.
         let mut is_committed = is_written && offsets.iter().all(|offset| offset.is_caught_up);
         let mut uncommitted = 0;
         sample.is_fetched = is_written;
+
         for partition in feed.partitions() {
             let position = traffic.positions.get(&partition.name).copied().unwrap_or(0);
             let committed = committed_offset(&offsets, &partition.name).unwrap_or(0);
             let end = partition.end_offset();
+
             sample.fetched += position.min(end);
             sample.committed += committed.min(end);
             sample.rereads =
@@ -746,6 +812,7 @@ impl Run<'_> {
             is_committed &= committed >= end;
             uncommitted += u64::try_from(end - committed).unwrap_or(0);
         }
+
         if is_committed {
             sample.commits = Commits::AtEnd;
         } else if sample.committed > 0 {
@@ -775,6 +842,7 @@ impl Run<'_> {
         }
         self.supervisor.stop(StopSignal::Terminate).await?;
         sleep(REPLICATION_TIME).await;
+
         run.report = self.report().await?;
         self.supervisor.expire_sessions().await?;
         self.supervisor.begin_downtime(FINAL_STOP);

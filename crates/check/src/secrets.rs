@@ -1,4 +1,5 @@
-//! [`Secrets`]: keeps the passwords in a check's options out of its reports, which CI systems publish.
+//! [`Secrets`]: keeps the passwords in a check's options out of its reports, which CI systems
+//! publish.
 //!
 //! A password is recognised by its place: in a URL, after a name such as `PGPASSWORD`, or after the
 //! option of a well-known client. It is then hidden wherever it occurs, because the program and the
@@ -24,7 +25,10 @@ const COMMON_WORDS: [&str; 12] = [
 ];
 
 /// The end of the name of a variable, a setting or an option.
-const SECRET_NAME: &str = r"(?i:pass(?:word|wd|phrase)|(?:\b|_)pass|_pwd?|\bpwd|secret|token|credentials?|_auth|user.?info|(?:api|access|secret|private).?key)";
+const SECRET_NAME: &str = concat!(
+    r"(?i:pass(?:word|wd|phrase)|(?:\b|_)pass|_pwd?|\bpwd|secret|token|credentials?|_auth|",
+    r"user.?info|(?:api|access|secret|private).?key)",
+);
 const VALUE: &str = r#"(?:\\?"([^"\\]+)|'([^']+)|([^\s'"\\&;]+))"#;
 /// The other arguments of a command, before the one that matters.
 const ARGUMENTS: &str = r"\s(?:[^|;&]*?\s)?";
@@ -72,12 +76,14 @@ impl Secrets {
                 ["observe", "reset", "drive", "break", "repair"].contains(&name.as_str());
             if is_script { scripts.push(value) } else { arguments.push(value) }
         }
+
         if !check.args.is_shell_command {
             let words = &check.args.command;
             arguments.extend(
                 words.windows(2).filter(|pair| pair[0] != "-c").map(|pair| pair[1].clone()),
             );
         }
+
         let mut secrets = Self::find(&arguments, &scripts);
         // A throw-away database often has the service's name as its password. The reports must
         // still name the service and its files.
@@ -93,15 +99,18 @@ impl Secrets {
         for text in arguments.iter().chain(scripts) {
             values.extend(places(text).into_iter().map(|place| &text[place]));
         }
+
         values.retain(|value| {
             value.chars().count() >= MIN_SECRET_CHARS
                 && !COMMON_WORDS.contains(value)
                 && !is_reference(value)
         });
+
         // The same goes for a password that is also the user, as in
         // `postgres://billing:billing@db`.
         let texts = || arguments.iter().chain(scripts);
         values.retain(|value| !texts().any(|text| text.contains(&format!("://{value}:{value}@"))));
+
         Self { values: values.into_iter().flat_map(spellings).collect() }
     }
 
@@ -113,6 +122,7 @@ impl Secrets {
             hidden.extend(text.match_indices(value).map(|(start, _)| start..start + value.len()));
         }
         hidden.sort_unstable_by_key(|place| place.start);
+
         let mut shown = String::new();
         let mut end = 0;
         for place in hidden {
@@ -139,9 +149,9 @@ fn places(text: &str) -> Vec<Range<usize>> {
     for found in PLACES.iter().flat_map(|pattern| pattern.captures_iter(text)) {
         let Some(value) = found.iter().skip(1).flatten().next() else { continue };
         // In `psql --password -h db` and `psql --no-password db`, the option has no value.
-        let has_no_value = found[0].contains("--no-")
-            || found[0].ends_with(&format!(" {}", value.as_str()))
-                && value.as_str().starts_with('-');
+        let is_next_option =
+            found[0].ends_with(&format!(" {}", value.as_str())) && value.as_str().starts_with('-');
+        let has_no_value = found[0].contains("--no-") || is_next_option;
         if !has_no_value && !is_reference(value.as_str()) {
             places.push(value.range());
         }

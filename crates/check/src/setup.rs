@@ -1,4 +1,5 @@
-//! [`Setup`]: the checked command line, from which each run gets its cluster, its input and its environment.
+//! [`Setup`]: the checked command line, from which each run gets its cluster, its input and its
+//! environment.
 //!
 //! It has no option of the comparison, because the faults can see it.
 
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context as _, bail, ensure};
 use milena_broker::{BrokerConfig, BrokerError, ClusterError, EmbeddedCluster};
 use milena_schemas::SchemaRegistry;
-use milena_schemas::server::{ClusterBuilderExt, ClusterExt as _};
+use milena_schemas::server::{ClusterBuilderExt as _, ClusterExt as _};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -49,6 +50,15 @@ pub(super) enum Recipient<'a> {
     Scripts,
 }
 
+/// Where a [`Recipient`] finds the cluster and the dependencies.
+struct Endpoints {
+    bootstrap: String,
+    registry_url: Option<String>,
+    dependencies: Vec<Dependency>,
+    /// The name of the file for `{client-properties}`, which has that bootstrap list.
+    properties_file: &'static str,
+}
+
 pub(super) struct Setup {
     pub(super) args: CheckArgs,
     settings: ClusterSettings,
@@ -60,9 +70,10 @@ pub(super) struct Setup {
     topics: Vec<TopicSpec>,
     feeds: Vec<Arc<FeedFile>>,
     preloads: Vec<Arc<FeedFile>>,
-    /// The timestamps of the first preloaded line and the first fed line. The last line has the
-    /// time at which the check began.
-    first_timestamps: (i64, i64),
+    /// The timestamp of the first preloaded line. The fed lines follow the last of those.
+    first_preloaded_at: i64,
+    /// The timestamp of the first fed line. The last line has the time at which the check began.
+    first_fed_at: i64,
     /// What `--observe` printed when it first succeeded before a run.
     initial_lines: Mutex<Option<Vec<String>>>,
     has_observed: AtomicBool,
@@ -83,6 +94,7 @@ impl Setup {
     ) -> anyhow::Result<Self> {
         validate(&args, &settings)?;
         let container_engine = ContainerEngine::new(&args, printer)?;
+
         let mut topics = args.topics.clone();
         let inputs = args.feeds.iter().chain(&args.preloads).map(|(topic, _)| topic);
         for name in inputs.chain(further_topics) {
@@ -90,6 +102,7 @@ impl Setup {
                 topics.push(TopicSpec { name: name.clone(), partitions: None, replicas: None });
             }
         }
+
         let read = |sources: &[(String, PathBuf)]| {
             let mut files = Vec::new();
             let mut lines = 0;
@@ -100,10 +113,12 @@ impl Setup {
         };
         let (feeds, fed_lines) = read(&args.feeds)?;
         let (preloads, preloaded_lines) = read(&args.preloads)?;
+
         let address = match &container_engine {
             Some(engine) => engine.listen_address(&args).await?,
             None => ListenAddress::loopback(),
         };
+
         let first_fed_at = jiff::Timestamp::now().as_millisecond() - fed_lines;
         Ok(Self {
             seed: args.seed.unwrap_or_else(|| rand::random::<u64>() % 1_000_000),
@@ -116,7 +131,8 @@ impl Setup {
             topics,
             feeds,
             preloads,
-            first_timestamps: (first_fed_at - preloaded_lines, first_fed_at),
+            first_preloaded_at: first_fed_at - preloaded_lines,
+            first_fed_at,
             initial_lines: Mutex::default(),
             has_observed: false.into(),
             logs: Mutex::default(),
@@ -162,11 +178,12 @@ impl Setup {
                     let _ = config.set(key, value);
                 }
             });
-        let builder = self
-            .args
-            .schema_registry
-            .into_iter()
-            .fold(builder, ClusterBuilderExt::schema_registry_at);
+
+        let builder = match self.args.schema_registry {
+            Some(port) => builder.schema_registry_at(port),
+            None => builder,
+        };
+
         let cluster = builder.start().await.map_err(|error| match error {
             ClusterError::Cluster(BrokerError::InvalidConfig(_) | BrokerError::Bind { .. })
             | ClusterError::Broker {
@@ -175,6 +192,12 @@ impl Setup {
             } => usage_error(error),
             error => anyhow::Error::from(error).context("cannot start a cluster"),
         })?;
+
+        self.create_topics(&cluster).await?;
+        Ok(cluster)
+    }
+
+    async fn create_topics(&self, cluster: &EmbeddedCluster) -> anyhow::Result<()> {
         for TopicSpec { name, partitions, replicas } in &self.topics {
             let mut configs: Vec<(&str, &str)> = self
                 .settings
@@ -182,10 +205,13 @@ impl Setup {
                 .iter()
                 .map(|(key, value)| (key.as_str(), value.as_str()))
                 .collect();
-            if *replicas == Some(1) && configs.iter().all(|(key, _)| *key != "min.insync.replicas")
-            {
+            // With the cluster's default of 2, a topic with one replica would refuse each write
+            // with acks=all.
+            let has_min_insync = configs.iter().any(|(key, _)| *key == "min.insync.replicas");
+            if *replicas == Some(1) && !has_min_insync {
                 configs.push(("min.insync.replicas", "1"));
             }
+
             let created = cluster.create_topic_with(
                 name,
                 partitions.unwrap_or(BROKERS.into()),
@@ -199,7 +225,7 @@ impl Setup {
                 error => error.into(),
             })?;
         }
-        Ok(cluster)
+        Ok(())
     }
 
     /// Writes the files of `--preload`, and returns the input, of which nothing is released yet.
@@ -212,13 +238,15 @@ impl Setup {
         let start = |files, first_timestamp, extent| {
             Feed::start(cluster, registry.as_ref(), self.reader, files, first_timestamp, extent)
         };
-        let preload = start(&self.preloads, self.first_timestamps.0, Extent::Whole).await?;
+
+        let preload = start(&self.preloads, self.first_preloaded_at, Extent::Whole).await?;
         preload.release(f64::INFINITY);
         preload.wait_for_writers().await.context("cannot write the lines of --preload")?;
+
         Ok(match &self.args.drive {
             Some(script) => Input::Drive(RequestDriver::new(script.clone())),
             None if self.feeds.is_empty() => Input::None,
-            None => Input::Feed(start(&self.feeds, self.first_timestamps.1, extent).await?),
+            None => Input::Feed(start(&self.feeds, self.first_fed_at, extent).await?),
         })
     }
 
@@ -250,6 +278,26 @@ impl Setup {
         Some(format!("http://{}", SocketAddr::new(self.address.ip, port)))
     }
 
+    fn endpoints(&self, cluster: &EmbeddedCluster, recipient: Recipient<'_>) -> Endpoints {
+        match recipient {
+            Recipient::Program(proxies) => Endpoints {
+                bootstrap: cluster.bootstrap(),
+                registry_url: cluster.schema_registry_url(),
+                dependencies: proxies
+                    .iter()
+                    .map(|proxy| proxy.substitute(&self.address.host))
+                    .collect(),
+                properties_file: "client.properties",
+            },
+            Recipient::Scripts => Endpoints {
+                bootstrap: cluster.tool_bootstrap(),
+                registry_url: self.local_registry_url(cluster),
+                dependencies: self.args.dependencies.clone(),
+                properties_file: "scripts.properties",
+            },
+        }
+    }
+
     /// Returns the variables and placeholders of a run, and writes the files that they name.
     pub(super) fn environment(
         &self,
@@ -258,26 +306,9 @@ impl Setup {
         dir: &RunDir,
         recipient: Recipient<'_>,
     ) -> std::io::Result<Environment> {
-        let (bootstrap, registry_url, dependencies, properties_file) = match recipient {
-            Recipient::Program(proxies) => {
-                let substitutes = proxies.iter().map(|proxy| proxy.substitute(&self.address.host));
-                (
-                    cluster.bootstrap(),
-                    cluster.schema_registry_url(),
-                    substitutes.collect(),
-                    "client.properties",
-                )
-            }
-            Recipient::Scripts => {
-                let dependencies = self.args.dependencies.clone();
-                (
-                    cluster.tool_bootstrap(),
-                    self.local_registry_url(cluster),
-                    dependencies,
-                    "scripts.properties",
-                )
-            }
-        };
+        let Endpoints { bootstrap, registry_url, dependencies, properties_file } =
+            self.endpoints(cluster, recipient);
+
         let mut environment =
             Environment { working_dir: self.args.working_dir.clone(), ..Environment::default() };
         if let (Some(ca), Some(password)) = (cluster.ca_pem(), cluster.password(SASL_USER)) {
@@ -288,19 +319,20 @@ impl Setup {
                 .placeholders
                 .extend(SECURED_PLACEHOLDERS.map(str::to_owned).into_iter().zip(values));
         }
+
         let mut values = vec![
             ("{bootstrap}", self.args.env.as_str(), bootstrap),
             ("{scenario}", "MILENA_SCENARIO", run.to_owned()),
             ("{dir}", "MILENA_RUN_DIR", dir.state().display().to_string()),
         ];
-        values.extend(
-            registry_url
-                .map(|url| ("{schema-registry}", self.args.schema_registry_env.as_str(), url)),
-        );
+        if let Some(url) = registry_url {
+            values.push(("{schema-registry}", self.args.schema_registry_env.as_str(), url));
+        }
         for (placeholder, variable, value) in values {
             environment.placeholders.push((placeholder.to_owned(), value));
             environment.variables.push((variable.to_owned(), placeholder.to_owned()));
         }
+
         environment.placeholders.extend(dependencies.iter().flat_map(Dependency::placeholders));
         environment.variables.extend(self.args.variables.iter().cloned());
         Ok(environment)
@@ -348,11 +380,13 @@ impl Setup {
         {
             return Err(error);
         }
+
         let lines = match self.observe(environment).await {
             Err(error) if error.is::<CheckUsageError>() => return Err(error),
             Err(_) => return Ok(Vec::new()),
             Ok(observed) => observed.lines,
         };
+
         ensure!(
             *self.initial_lines.lock().get_or_insert_with(|| lines.clone()) == lines,
             "--observe still shows the result of an earlier run. Use --reset with a command that \
@@ -402,6 +436,7 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
     for dependency in &args.dependencies {
         let name = &dependency.name;
         ensure!(names.insert(name), "two dependencies have the name {name}: rename one");
+
         let mut texts = args.command.iter().chain(args.variables.iter().map(|(_, value)| value));
         let has_placeholder = texts.any(|text| {
             text.contains(&format!("{{{name}}}")) || text.contains(&format!("{{{name}.port}}"))
@@ -412,6 +447,7 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
             "the program cannot find the proxy for {name}: use {{{name}}} in --set-env or in its \
              arguments, or choose the port with --dependency-port"
         );
+
         let is_local = ["localhost", "127.0.0.1"].contains(&dependency.host.as_str());
         ensure!(
             !is_local || port != Some(dependency.port),
@@ -419,6 +455,7 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
              dependency on another port"
         );
     }
+
     for (name, _) in &args.dependency_ports {
         ensure!(
             names.contains(name),
@@ -430,12 +467,8 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
 
 /// A placeholder without its option would reach the program as it is.
 fn validate_placeholders(args: &CheckArgs) -> anyhow::Result<()> {
-    for text in args
-        .command
-        .iter()
-        .chain(args.variables.iter().map(|(_, value)| value))
-        .chain(args.scripts())
-    {
+    let values = args.variables.iter().map(|(_, value)| value);
+    for text in args.command.iter().chain(values).chain(args.scripts()) {
         if !args.secured
             && let Some(placeholder) =
                 SECURED_PLACEHOLDERS.iter().find(|placeholder| text.contains(**placeholder))
@@ -450,11 +483,36 @@ fn validate_placeholders(args: &CheckArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Runs that are played side by side must not share a port or a database.
+fn validate_parallel_runs(args: &CheckArgs) -> anyhow::Result<()> {
+    let has_fixed_port = args.port.is_some()
+        || !args.dependency_ports.is_empty()
+        || args.schema_registry.is_some_and(|port| port != 0);
+    ensure!(!has_fixed_port, "runs cannot share a fixed port: remove --jobs");
+
+    // These placeholders and variables have another value in each run.
+    let mut names = vec!["{dir}", "MILENA_RUN_DIR", "{scenario}", "MILENA_SCENARIO"];
+    for (name, value) in &args.variables {
+        if value.contains("{dir}") || value.contains("{scenario}") {
+            names.push(name);
+        }
+    }
+
+    let names_its_run = |script: &String| names.iter().any(|name| script.contains(name));
+    ensure!(
+        args.scripts().all(names_its_run),
+        "runs cannot share a database or an address: remove --jobs, or use {{dir}} or \
+         {{scenario}} in each shell command, such as --reset"
+    );
+    Ok(())
+}
+
 fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> {
     let mut config = BrokerConfig::new("unused");
     for (key, value) in &settings.brokers {
         config.set(key, value)?;
     }
+
     for (option, schemas) in
         [("--feed-schema", &args.feed_schemas), ("--feed-key-schema", &args.feed_key_schemas)]
     {
@@ -464,6 +522,7 @@ fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> 
             ensure!(args.schema_registry.is_some(), "{option} needs --schema-registry");
         }
     }
+
     ensure!(
         args.break_script.is_some() == args.repair_script.is_some(),
         "--break and --repair need each other"
@@ -477,36 +536,22 @@ fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> 
         args.schema_registry.is_some() || args.schema_registry_env == SCHEMA_REGISTRY_VARIABLE,
         "--schema-registry-env needs --schema-registry"
     );
+
     validate_placeholders(args)?;
     validate_dependencies(args)?;
     if args.jobs > 1 {
-        let has_fixed_port = args.port.is_some()
-            || !args.dependency_ports.is_empty()
-            || args.schema_registry.is_some_and(|port| port != 0);
-        ensure!(!has_fixed_port, "runs cannot share a fixed port: remove --jobs");
-        let mut names = vec!["{dir}", "MILENA_RUN_DIR", "{scenario}", "MILENA_SCENARIO"];
-        let differs_by_run = |value: &str| value.contains("{dir}") || value.contains("{scenario}");
-        names.extend(
-            args.variables
-                .iter()
-                .filter(|(_, value)| differs_by_run(value))
-                .map(|(name, _)| name.as_str()),
-        );
-        let names_its_run = |script: &String| names.iter().any(|name| script.contains(name));
-        ensure!(
-            args.scripts().all(names_its_run),
-            "runs cannot share a database or an address: remove --jobs, or use {{dir}} or \
-             {{scenario}} in each shell command, such as --reset"
-        );
+        validate_parallel_runs(args)?;
     }
+
     if let Some(dir) = &args.logs {
         std::fs::create_dir_all(dir)
             .with_context(|| format!("cannot create {} for --logs", dir.display()))?;
     }
+
     // A wrong path must not show only after minutes.
     for path in [&args.json, &args.html, &args.junit].into_iter().flatten() {
         let has_dir = path.parent().is_some_and(|dir| dir.as_os_str().is_empty() || dir.is_dir());
-        anyhow::ensure!(
+        ensure!(
             has_dir && !path.is_dir(),
             "cannot write {}: name a file in a directory that exists",
             path.display()

@@ -46,7 +46,10 @@ pub(super) enum Phase {
     /// The program will be started at this time.
     Due(Instant),
     /// With the time of the start, and the input's [`activity`](Input::activity) then.
-    Starting(Instant, u64),
+    Starting {
+        at: Instant,
+        activity: u64,
+    },
     Working,
     /// A producer without input has exited with code 0.
     Finished,
@@ -127,13 +130,16 @@ impl<'a> Supervisor<'a> {
             let mut process = self.process.lock().await;
             let ProgramStatus { phase, startup_time, .. } = self.status();
             let exit = process.as_mut().and_then(|instance| instance.child.exit_status());
+
             match phase {
                 Phase::Due(at) if at <= Instant::now() => {
-                    self.status.lock().phase =
-                        Phase::Starting(Instant::now(), input.activity(&self.cluster.traffic()));
+                    self.status.lock().phase = Phase::Starting {
+                        at: Instant::now(),
+                        activity: input.activity(&self.cluster.traffic()),
+                    };
                     *process = Some(self.spawn()?);
                 }
-                Phase::Starting(at, activity) => {
+                Phase::Starting { at, activity } => {
                     let traffic = self.cluster.traffic();
                     // A new group reads from the end by default. So the first input must wait until
                     // it has a position in each partition.
@@ -148,12 +154,14 @@ impl<'a> Supervisor<'a> {
                 }
                 _ => {}
             }
+
             let Some(exit) = exit else { continue };
             self.end(process.take(), StopSignal::Kill).await;
             if exit.success() && matches!(input, Input::None) {
                 self.status.lock().phase = Phase::Finished;
                 continue;
             }
+
             self.record_exit(exit);
             self.wait_for_disconnect().await?;
             // During a fault, a coordinator can be missing. The sessions then end by their
@@ -166,13 +174,15 @@ impl<'a> Supervisor<'a> {
         let args = &self.setup.args;
         let mut environment = self.environment.clone();
         let container = self.setup.container_engine.as_ref().map(ContainerEngine::new_name);
-        environment
-            .placeholders
-            .extend(container.clone().map(|name| (NAME_PLACEHOLDER.to_owned(), name)));
+        if let Some(name) = &container {
+            environment.placeholders.push((NAME_PLACEHOLDER.to_owned(), name.clone()));
+        }
+
         let command = match &args.command[..] {
             [script] if args.is_shell_command => environment.shell(script),
             words => environment.program(words),
         };
+
         let child = ChildProcess::spawn(command, self.output, self.output).map_err(|error| {
             let program = &args.command[0];
             let is_quoted_line =
@@ -190,8 +200,9 @@ impl<'a> Supervisor<'a> {
     /// Ends all processes of an instance, and removes its container.
     async fn end(&self, instance: Option<ProgramInstance>, signal: StopSignal) {
         let Some(ProgramInstance { mut child, container }) = instance else { return };
-        let has_ended_in_time = match (self.setup.container_engine.as_ref().zip(container), signal)
-        {
+
+        let container = self.setup.container_engine.as_ref().zip(container);
+        let has_ended_in_time = match (container, signal) {
             (None, StopSignal::Kill) => true,
             (None, StopSignal::Terminate) => {
                 child.terminate(self.grace(), || self.cluster.traffic().is_connected).await
@@ -209,6 +220,7 @@ impl<'a> Supervisor<'a> {
                 has_ended_in_time
             }
         };
+
         self.status.lock().has_ignored_sigterm |= !has_ended_in_time;
     }
 
@@ -226,7 +238,7 @@ impl<'a> Supervisor<'a> {
     fn record_exit(&self, exit: ExitStatus) {
         self.record_end(&format!("the program exits ({exit})"), ProcessEnd::Exit);
         let status = &mut *self.status.lock();
-        status.exits = status.exits + 1;
+        status.exits += 1;
         status.last_exit = Some(exit);
         status.phase = Phase::Due(Instant::now() + MAX_BACKOFF.min(BACKOFF_STEP * status.exits));
     }
@@ -280,6 +292,7 @@ impl<'a> Supervisor<'a> {
     async fn wait_for_disconnect(&self) -> anyhow::Result<()> {
         let is_disconnected = || !self.cluster.traffic().is_connected;
         wait_until(LAST_REQUESTS_TIMEOUT, is_disconnected).await;
+
         for _ in 0..SURVIVOR_PROBES {
             let requests = self.cluster.traffic().requests.total;
             if wait_until(SURVIVOR_TIMEOUT, is_disconnected).await
@@ -288,6 +301,7 @@ impl<'a> Supervisor<'a> {
                 return Ok(());
             }
         }
+
         bail!(
             "a client still sends requests after the program has ended, so the check cannot crash \
              it. The program must stay in the foreground, and one in a container needs \
@@ -307,6 +321,7 @@ impl<'a> Supervisor<'a> {
     pub(super) fn notes(&self) -> Vec<Fact> {
         let ProgramStatus { exits, last_exit, has_ignored_sigterm, expired, .. } = self.status();
         let mut notes = Vec::new();
+
         if let Some(last) = last_exit {
             notes.push(Fact::Exited { times: exits as usize, last });
         }

@@ -17,6 +17,16 @@ use super::rules::warnings::Warning;
 use crate::args::CompareMode;
 
 const MAX_EXAMPLE_CHARS: usize = 160;
+const MAKE_REPEATABLE: &str = "\
+Only if the difference above is intended, make the result repeatable, or compare less of it:
+  --reset COMMAND if the program keeps state outside of Kafka
+  --key-separator TEXT if the result depends on the order of related lines, which must then share \
+    a key
+  --ignore-field PATH or --compare TOPIC=records|latest|keys if a part of each record varies
+  --id-field PATH if each record lists its inputs, as a bundle or a digest does
+  --ignore-topic TOPIC for metrics; for windows of wall-clock time, also an --observe that adds \
+    them up
+  an --observe that prints no generated ids and no timestamps";
 
 impl fmt::Display for CheckVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -348,130 +358,204 @@ impl fmt::Display for Fact {
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::StoresPositionTooEarly => f.write_str("The restarted program did not read the record again. It probably stores its \
-                position before the result is durable. Store both in one transaction."),
+            Self::StoresPositionTooEarly => f.write_str(
+                "The restarted program did not read the record again. It probably stores its \
+                 position before the result is durable. Store both in one transaction.",
+            ),
             Self::UseIdField { field, are_ids_long } => {
-                write!(f, "The results list several inputs each, and timing can change how those \
-                    are grouped. To compare only which inputs arrive, add --id-field {field}")?;
-                if *are_ids_long { f.write_str(".") } else { write!(f, ", and use ids with at least {MIN_ID_CHARS} characters.") }
+                write!(
+                    f,
+                    "The results list several inputs each, and timing can change how those are \
+                     grouped. To compare only which inputs arrive, add --id-field {field}"
+                )?;
+                if *are_ids_long {
+                    f.write_str(".")
+                } else {
+                    write!(f, ", and use ids with at least {MIN_ID_CHARS} characters.")
+                }
             }
-            Self::DropIdFieldOrIgnore => f.write_str("If what is missing or altered matters, this is a loss that --id-field cannot \
-                see. Leave that option out, or add --compare TOPIC=records. If a field may change \
-                after a fault, add --ignore-field, or leave it out of --observe."),
+            Self::DropIdFieldOrIgnore => f.write_str(
+                "If what is missing or altered matters, this is a loss that --id-field cannot see. \
+                 Leave that option out, or add --compare TOPIC=records. If a field may change \
+                 after a fault, add --ignore-field, or leave it out of --observe.",
+            ),
             Self::ChooseForm(part) => {
-                f.write_str("If the records list their inputs, add --id-field PATH. If what is \
-                    left out does not matter, and the last tenth of the input really adds \
-                    nothing, say so with")?;
-                part.ignored_fields.iter().try_for_each(|field| write!(f, " --ignore-field {field}"))?;
+                f.write_str(
+                    "If the records list their inputs, add --id-field PATH. If what is left out \
+                     does not matter, and the last tenth of the input really adds nothing, say so \
+                     with",
+                )?;
+                part.ignored_fields
+                    .iter()
+                    .try_for_each(|field| write!(f, " --ignore-field {field}"))?;
                 match &part.source {
                     Source::Topic(name, CompareMode::Keys) => write!(f, " --compare {name}=keys."),
-                    Source::Topic(name, CompareMode::Latest | CompareMode::Distinct) => write!(f, " --compare {name}=latest."),
+                    Source::Topic(name, CompareMode::Latest | CompareMode::Distinct) => {
+                        write!(f, " --compare {name}=latest.")
+                    }
                     _ => f.write_str("."),
                 }
             }
             Self::OfBrokers(sentences) => f.write_str(&sentences.join(" ")),
-            Self::NameDeadLetterTopic(topic) => write!(f, "If {topic} holds the dead letters of what is missing, add --dead-letter-topic \
-                {topic}."),
-            Self::MakeDeadLettersTraceable => write!(f, "The dead letters may account for what is missing, but the check cannot tell \
-                which input each of them and each missing result belongs to. Give each line of \
-                the input a unique id with at least {MIN_ID_CHARS} characters, and keep it in the \
-                results and in the dead letters."),
+            Self::NameDeadLetterTopic(topic) => write!(
+                f,
+                "If {topic} holds the dead letters of what is missing, add --dead-letter-topic \
+                 {topic}."
+            ),
+            Self::MakeDeadLettersTraceable => write!(
+                f,
+                "The dead letters may account for what is missing, but the check cannot tell which \
+                 input each of them and each missing result belongs to. Give each line of the \
+                 input a unique id with at least {MIN_ID_CHARS} characters, and keep it in the \
+                 results and in the dead letters."
+            ),
             Self::Overloaded => f.write_str("The machine is probably overloaded."),
             Self::MoreInput => f.write_str("If the program ran out of work, give it more input."),
-            Self::FlushIncompleteBatch => f.write_str("The end of the input is not committed, so what is missing may not be lost. If \
-                the program waits for a full batch, let it also flush after some time or at \
-                SIGTERM."),
-            Self::ChooseLatestOrRecords => f.write_str("Each key has its right latest value, and no fewer records. If only the latest \
-                values matter, add --compare TOPIC=latest. If every record matters, add --compare \
-                TOPIC=records, and this is a loss."),
-            Self::MishandlesRetry => f.write_str("The fault makes writes fail or time out, and the program went on without these \
-                results. Check the result of each write, and look at how it is retried. A client \
-                library may also report success for a batch that was written only in part."),
-            Self::ExitsAtSameRecord => f.write_str("The program probably exits at the same record after each restart. Its output may \
-                show why."),
-            Self::ExceedsPollInterval => f.write_str("If a batch takes longer than max.poll.interval.ms, the group removes the member \
-                and refuses its commit. Poll fewer records at a time, or raise that limit. It may \
-                also seek back to a record that always fails, such as one that it has already \
-                stored."),
-            Self::LibrdkafkaHang(fault) => write!(f, "If the program uses librdkafka, this may be \
-                https://github.com/confluentinc/librdkafka/issues/5511. Give it a liveness probe \
-                that watches its progress, and add --skip {fault}."),
-            Self::AcceptsTooEarly => f.write_str("The program probably accepts a request before its record is durable. Wait for \
-                the acknowledgement, check it, and only then respond."),
-            Self::StateNotLoaded => f.write_str("The program probably takes an empty poll for the end of a topic, begins its work \
-                before it has loaded its state, or resumes its table from a stored offset. At \
-                each start, read all of its partitions from the beginning up to their end \
-                offsets."),
-            Self::DropsWhenStalled => f.write_str("The program probably drops records when a queue is full, or when a write times \
-                out. Wait, pause the consumer, or exit instead."),
-            Self::DropsAtShutdown => f.write_str("The program probably drops unfinished work when it shuts down. Finish the work \
-                and flush the producer before its input counts as done."),
-            Self::LosesWorkAtRestart => f.write_str("The values are too low, so a restart has probably lost work. Look for totals \
-                that are kept only in memory, and for a record that counts as done before its \
-                effect is stored."),
-            Self::SkipsRedelivered => f.write_str("The record was redelivered, and still has no result. The program probably marks \
-                a record as done before its result is durable, and then skips it."),
-            Self::DropsAtRevocation => f.write_str("The program probably commits or drops unfinished work when its partitions are \
-                revoked. In the revocation callback, commit only the work that is finished."),
-            Self::NoRewindAfterAbort => f.write_str("The program probably goes on reading after it has aborted a transaction. Seek \
-                back to the committed offsets, or exit."),
-            Self::IgnoresDependencyError => f.write_str("The program probably goes on with the next record after an error of its \
-                dependency or an error status in its response, at once, after a few retries or at \
-                a shutdown, or it keeps the failed record only in memory. Retry until it \
-                succeeds, write a dead letter, or exit."),
-            Self::SkipsAfterRetries => f.write_str("The program probably skips a record whose work fails, at once or when its \
-                retries are exhausted. The default error handler of Spring Kafka does so after \
-                ten attempts. Retry with a backoff until it succeeds, write a dead letter, or \
-                exit."),
-            Self::DependsOnExpiredRecords => f.write_str("If the program reads its input again from the beginning, and that topic keeps \
-                its records forever, add --skip records-expire. Do the same if its results \
-                contain offsets, or leave those out with --ignore-field."),
-            Self::ResetsToLatest => f.write_str("When its committed offsets had expired, the program jumped over records that \
-                were still there. Set auto.offset.reset=earliest, because most clients default to \
-                latest. If latest is intended, add --skip records-expire."),
-            Self::NeverReconnects => f.write_str("The dependency was back, and the process was alive. It probably retries on a \
-                dead connection, or an error has ended the thread that does its work. Reconnect \
-                after an error, or exit. If it waits for a lease or a backoff, make --timeout \
-                longer than that."),
-            Self::RetryNotIdempotent => f.write_str("No record was redelivered, so the program or its library has probably repeated a \
-                request that had already succeeded. Give all attempts the same idempotency key, \
-                or use a unique key."),
-            Self::IgnoresFailedWrite => f.write_str("The program probably goes on after a failed write. Check the result of each \
-                write to each topic, and retry or exit if one fails."),
-            Self::CommitsTooEarly => f.write_str("The offset of the record was committed, but its result was not durable when the \
-                process ended. Commit only after the result is stored. Look for automatic \
-                commits, results that wait in memory, and a flush that is missing or can time \
-                out."),
-            Self::NotIdempotent => f.write_str("Records were redelivered, and the program has probably repeated work that is not \
-                idempotent. Use a unique key, or store the offset in the same database \
-                transaction as the result."),
-            Self::CommitsOutsideTransaction => f.write_str("The program probably commits its offsets outside of its transaction. Send them \
-                to the transaction instead."),
-            Self::CommitsLastOffset => f.write_str("The program's commits never reach the end of its input, so each restart repeats \
-                records. It probably commits the offset of the last record instead of the next \
-                offset."),
-            Self::StateOutsideTransaction => f.write_str("The program probably keeps state or a position that is not rolled back with its \
-                transaction. If it reads its own topics, it could also be reading aborted \
-                records."),
-            Self::ProcessesTwice => f.write_str("Records were redelivered, and the program has probably processed them a second \
-                time. That needs exactly-once processing, with the output, the state and the \
-                offsets in one transaction."),
-            Self::SuspectRaceOrHang => f.write_str("The runs had the same input and no fault, and differed only in its pace. So \
-                first suspect a race, such as workers that handle the records of one key at the \
-                same time, or a hang that has left work undone. Comparing less would hide such a \
-                bug."),
-            Self::MakeRepeatable => f.write_str("\
-Only if the difference above is intended, make the result repeatable, or compare less of it:
-  --reset COMMAND if the program keeps state outside of Kafka
-  --key-separator TEXT if the result depends on the order of related lines, which must then share a key
-  --ignore-field PATH or --compare TOPIC=records|latest|keys if a part of each record varies
-  --id-field PATH if each record lists its inputs, as a bundle or a digest does
-  --ignore-topic TOPIC for metrics; for windows of wall-clock time, also an --observe that adds them up
-  an --observe that prints no generated ids and no timestamps"),
-            Self::IgnoreHeartbeats => f.write_str("Use --ignore-topic for heartbeats and metrics, or a longer --timeout if the \
-                program was still at work."),
-            Self::OverloadedOrRace => f.write_str("The machine may have been overloaded. Otherwise it is a rare race, in the \
-                program or in its client library."),
+            Self::FlushIncompleteBatch => f.write_str(
+                "The end of the input is not committed, so what is missing may not be lost. If the \
+                 program waits for a full batch, let it also flush after some time or at SIGTERM.",
+            ),
+            Self::ChooseLatestOrRecords => f.write_str(
+                "Each key has its right latest value, and no fewer records. If only the latest \
+                 values matter, add --compare TOPIC=latest. If every record matters, add --compare \
+                 TOPIC=records, and this is a loss.",
+            ),
+            Self::MishandlesRetry => f.write_str(
+                "The fault makes writes fail or time out, and the program went on without these \
+                 results. Check the result of each write, and look at how it is retried. A client \
+                 library may also report success for a batch that was written only in part.",
+            ),
+            Self::ExitsAtSameRecord => f.write_str(
+                "The program probably exits at the same record after each restart. Its output may \
+                 show why.",
+            ),
+            Self::ExceedsPollInterval => f.write_str(
+                "If a batch takes longer than max.poll.interval.ms, the group removes the member \
+                 and refuses its commit. Poll fewer records at a time, or raise that limit. It may \
+                 also seek back to a record that always fails, such as one that it has already \
+                 stored.",
+            ),
+            Self::LibrdkafkaHang(fault) => write!(
+                f,
+                "If the program uses librdkafka, this may be \
+                 https://github.com/confluentinc/librdkafka/issues/5511. Give it a liveness probe \
+                 that watches its progress, and add --skip {fault}."
+            ),
+            Self::AcceptsTooEarly => f.write_str(
+                "The program probably accepts a request before its record is durable. Wait for the \
+                 acknowledgement, check it, and only then respond.",
+            ),
+            Self::StateNotLoaded => f.write_str(
+                "The program probably takes an empty poll for the end of a topic, begins its work \
+                 before it has loaded its state, or resumes its table from a stored offset. At \
+                 each start, read all of its partitions from the beginning up to their end \
+                 offsets.",
+            ),
+            Self::DropsWhenStalled => f.write_str(
+                "The program probably drops records when a queue is full, or when a write times \
+                 out. Wait, pause the consumer, or exit instead.",
+            ),
+            Self::DropsAtShutdown => f.write_str(
+                "The program probably drops unfinished work when it shuts down. Finish the work \
+                 and flush the producer before its input counts as done.",
+            ),
+            Self::LosesWorkAtRestart => f.write_str(
+                "The values are too low, so a restart has probably lost work. Look for totals that \
+                 are kept only in memory, and for a record that counts as done before its effect \
+                 is stored.",
+            ),
+            Self::SkipsRedelivered => f.write_str(
+                "The record was redelivered, and still has no result. The program probably marks a \
+                 record as done before its result is durable, and then skips it.",
+            ),
+            Self::DropsAtRevocation => f.write_str(
+                "The program probably commits or drops unfinished work when its partitions are \
+                 revoked. In the revocation callback, commit only the work that is finished.",
+            ),
+            Self::NoRewindAfterAbort => f.write_str(
+                "The program probably goes on reading after it has aborted a transaction. Seek \
+                 back to the committed offsets, or exit.",
+            ),
+            Self::IgnoresDependencyError => f.write_str(
+                "The program probably goes on with the next record after an error of its \
+                 dependency or an error status in its response, at once, after a few retries or at \
+                 a shutdown, or it keeps the failed record only in memory. Retry until it \
+                 succeeds, write a dead letter, or exit.",
+            ),
+            Self::SkipsAfterRetries => f.write_str(
+                "The program probably skips a record whose work fails, at once or when its retries \
+                 are exhausted. The default error handler of Spring Kafka does so after ten \
+                 attempts. Retry with a backoff until it succeeds, write a dead letter, or exit.",
+            ),
+            Self::DependsOnExpiredRecords => f.write_str(
+                "If the program reads its input again from the beginning, and that topic keeps its \
+                 records forever, add --skip records-expire. Do the same if its results contain \
+                 offsets, or leave those out with --ignore-field.",
+            ),
+            Self::ResetsToLatest => f.write_str(
+                "When its committed offsets had expired, the program jumped over records that were \
+                 still there. Set auto.offset.reset=earliest, because most clients default to \
+                 latest. If latest is intended, add --skip records-expire.",
+            ),
+            Self::NeverReconnects => f.write_str(
+                "The dependency was back, and the process was alive. It probably retries on a dead \
+                 connection, or an error has ended the thread that does its work. Reconnect after \
+                 an error, or exit. If it waits for a lease or a backoff, make --timeout longer \
+                 than that.",
+            ),
+            Self::RetryNotIdempotent => f.write_str(
+                "No record was redelivered, so the program or its library has probably repeated a \
+                 request that had already succeeded. Give all attempts the same idempotency key, \
+                 or use a unique key.",
+            ),
+            Self::IgnoresFailedWrite => f.write_str(
+                "The program probably goes on after a failed write. Check the result of each write \
+                 to each topic, and retry or exit if one fails.",
+            ),
+            Self::CommitsTooEarly => f.write_str(
+                "The offset of the record was committed, but its result was not durable when the \
+                 process ended. Commit only after the result is stored. Look for automatic \
+                 commits, results that wait in memory, and a flush that is missing or can time \
+                 out.",
+            ),
+            Self::NotIdempotent => f.write_str(
+                "Records were redelivered, and the program has probably repeated work that is not \
+                 idempotent. Use a unique key, or store the offset in the same database \
+                 transaction as the result.",
+            ),
+            Self::CommitsOutsideTransaction => f.write_str(
+                "The program probably commits its offsets outside of its transaction. Send them to \
+                 the transaction instead.",
+            ),
+            Self::CommitsLastOffset => f.write_str(
+                "The program's commits never reach the end of its input, so each restart repeats \
+                 records. It probably commits the offset of the last record instead of the next \
+                 offset.",
+            ),
+            Self::StateOutsideTransaction => f.write_str(
+                "The program probably keeps state or a position that is not rolled back with its \
+                 transaction. If it reads its own topics, it could also be reading aborted \
+                 records.",
+            ),
+            Self::ProcessesTwice => f.write_str(
+                "Records were redelivered, and the program has probably processed them a second \
+                 time. That needs exactly-once processing, with the output, the state and the \
+                 offsets in one transaction.",
+            ),
+            Self::SuspectRaceOrHang => f.write_str(
+                "The runs had the same input and no fault, and differed only in its pace. So first \
+                 suspect a race, such as workers that handle the records of one key at the same \
+                 time, or a hang that has left work undone. Comparing less would hide such a bug.",
+            ),
+            Self::MakeRepeatable => f.write_str(MAKE_REPEATABLE),
+            Self::IgnoreHeartbeats => f.write_str(
+                "Use --ignore-topic for heartbeats and metrics, or a longer --timeout if the \
+                 program was still at work.",
+            ),
+            Self::OverloadedOrRace => f.write_str(
+                "The machine may have been overloaded. Otherwise it is a rare race, in the program \
+                 or in its client library.",
+            ),
         }
     }
 }
@@ -547,6 +631,7 @@ impl fmt::Display for Alteration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         /// A record of which everything has changed must not fill the screen.
         const MAX_CHANGES: usize = 3;
+
         let show =
             |value: &Option<String>| value.as_deref().map_or_else(|| "nothing".to_owned(), shorten);
         let changes = self.changes.iter().take(MAX_CHANGES).map(|change| {
@@ -554,6 +639,7 @@ impl fmt::Display for Alteration {
                 change.field.as_ref().map(|field| format!(" in {field}")).unwrap_or_default();
             format!("expected {}, got {}{field}", show(&change.expected), show(&change.actual))
         });
+
         write!(
             f,
             "{}: {}",
@@ -570,6 +656,7 @@ impl fmt::Display for Story {
         let offset = self.place.offset;
         write!(f, "The story of one of them, {}", shorten(&self.result))?;
         write!(f, "\n  Its input is offset {offset} of {topic}-{partition}.")?;
+
         for (at, event) in &self.events {
             write!(f, "\n  {:>9}  ", seconds(*at))?;
             match event {
@@ -586,12 +673,13 @@ impl fmt::Display for Story {
                     }
                     (Some(_), _) => f.write_str(&fault.description)?,
                     (None, Some(to)) => {
-                        write!(f, "fault until {}: {}", seconds(to), fault.description)?
+                        write!(f, "fault until {}: {}", seconds(to), fault.description)?;
                     }
                     (None, None) => write!(f, "fault: {}", fault.description)?,
                 },
             }
         }
+
         match self.deliveries.len() {
             0 => f.write_str("\n  It was never delivered."),
             1 => f.write_str("\n  It was not delivered again."),
@@ -629,6 +717,7 @@ pub(super) fn describe_round(round: StepRound, dependency: &str) -> String {
         RoundInput::Line | RoundInput::Tail => round.step.to_string(),
         RoundInput::Burst => format!("{} of a burst", round.step),
     };
+
     match round.action {
         StepAction::KillBefore => {
             format!("the program is killed before step {step} at {dependency}")

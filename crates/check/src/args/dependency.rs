@@ -40,10 +40,12 @@ impl FromStr for Dependency {
 
     fn from_str(text: &str) -> Result<Self, String> {
         const EXPECTED: &str = "expected NAME=HOST:PORT, such as db=localhost:5432";
+
         let (name, address) = text.split_once('=').ok_or(EXPECTED)?;
         let (host, port) = address.rsplit_once(':').ok_or(EXPECTED)?;
-        let (host, forbidden) = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']'))
-        {
+
+        let in_brackets = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let (host, forbidden) = match in_brackets {
             Some(ipv6) => (ipv6, "/@ "),
             None => (host, "/@ :"),
         };
@@ -51,14 +53,15 @@ impl FromStr for Dependency {
         if host.is_empty() || host.contains(|letter| forbidden.contains(letter)) {
             return Err(format!("{EXPECTED}. A URL belongs in --set-env"));
         }
-        if name.is_empty()
-            || !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
-        {
+
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
+        if name.is_empty() || !name.chars().all(is_allowed) {
             return Err(format!("invalid name `{name}`: use characters from a-z A-Z 0-9 _ -"));
         }
         if RESERVED_NAMES.contains(&name) {
             return Err(format!("the placeholder {{{name}}} is reserved: choose another name"));
         }
+
         Ok(Self { name: name.to_owned(), host: host.to_owned(), port })
     }
 }

@@ -40,6 +40,12 @@ pub(crate) enum DependencyFault {
     Outage,
 }
 
+/// How `--scenario` and the reports call a fault, and how they explain it.
+struct FaultTexts {
+    name: &'static str,
+    description: &'static str,
+}
+
 impl Fault {
     /// `interop/check/run.py quick` shows what each fault finds in the collection, and how long it
     /// takes.
@@ -75,6 +81,7 @@ impl Fault {
         let scenarios =
             Scenario::ALL.into_iter().filter(|scenario| *scenario != Scenario::ClientCrashes);
         let slow_scenarios = scenarios.map(Self::Cluster).filter(|fault| !fault.is_quick());
+
         Self::QUICK.into_iter().chain(slow).chain(slow_scenarios)
     }
 
@@ -104,16 +111,17 @@ impl Fault {
     }
 
     pub(crate) fn name(self) -> &'static str {
-        self.texts().0
+        self.texts().name
     }
 
     pub(crate) fn description(self) -> &'static str {
-        self.texts().1
+        self.texts().description
     }
 
-    fn texts(self) -> (&'static str, &'static str) {
+    fn texts(self) -> FaultTexts {
         use CrashPoint::*;
-        match self {
+
+        let (name, description) = match self {
             Self::Crash(AfterCommit) => (
                 "crash-after-commit",
                 "the program is killed just after an offset commit, at times while its writes are \
@@ -125,8 +133,8 @@ impl Fault {
             ),
             Self::Crash(BeforeWrite) => (
                 "crash-before-write",
-                "the program is killed when a write arrives, at times after waiting for it for 32 \
-                 s, and the write is dropped",
+                "the program is killed when a write arrives, at times after waiting for it for \
+                 32 s, and the write is dropped",
             ),
             Self::Crash(AfterWrite) => (
                 "crash-after-write",
@@ -195,7 +203,8 @@ impl Fault {
                  --repair follows after up to 32 s",
             ),
             Self::Cluster(scenario) => (scenario.name(), scenario.description()),
-        }
+        };
+        FaultTexts { name, description }
     }
 }
 

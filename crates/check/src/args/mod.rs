@@ -8,7 +8,7 @@ pub(crate) mod topic_spec;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::builder::{NonEmptyStringValueParser, PossibleValue, PossibleValuesParser};
 use clap::{Args, ValueEnum};
 use jiff::{Span, SpanRelativeTo};
 use milena_broker::scenario::Scenario;
@@ -76,7 +76,13 @@ pub struct CheckArgs {
     /// The command starts a container, and names it {container}. The check stops, kills and removes
     /// that container, and listens on an address that it can reach. Write --container=podman if the
     /// command does not show the engine
-    #[arg(long, value_name = "ENGINE", num_args = 0..=1, require_equals = true, default_missing_value = ANY_ENGINE)]
+    #[arg(
+        long,
+        value_name = "ENGINE",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = ANY_ENGINE
+    )]
     pub(crate) container: Option<String>,
     /// Where the container reaches this machine: an IP address to listen on, or a name that the
     /// engine forwards to 127.0.0.1 [default: the gateway of its network]
@@ -88,7 +94,7 @@ pub struct CheckArgs {
     #[arg(long)]
     pub(crate) secured: bool,
     /// The lines of --feed and --preload begin with their keys, up to this text
-    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
     pub key_separator: Option<String>,
     /// Lines per second in the first run without faults [default: all lines in 10 s]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -101,7 +107,12 @@ pub struct CheckArgs {
     #[arg(long)]
     pub quick: bool,
     /// Do not play this fault. May be repeated
-    #[arg(long = "skip", value_name = "NAME", value_parser = scenario(), hide_possible_values = true)]
+    #[arg(
+        long = "skip",
+        value_name = "NAME",
+        value_parser = scenario(),
+        hide_possible_values = true
+    )]
     pub skipped: Vec<String>,
     /// End the check at the first fault that fails, and do not search for the step at which a
     /// dependency does the damage
@@ -111,21 +122,41 @@ pub struct CheckArgs {
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
     /// Make up to N runs with each fault, and stop at the first one that fails
-    #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value = "1",
+        value_parser = clap::value_parser!(u8).range(1..)
+    )]
     pub(crate) attempts: u8,
     /// The variable that gets the bootstrap list
-    #[arg(long, value_name = "NAME", default_value = "KAFKA_BOOTSTRAP_SERVERS", value_parser = variable)]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = "KAFKA_BOOTSTRAP_SERVERS",
+        value_parser = variable
+    )]
     pub(crate) env: String,
     /// The port of the first broker, for a program with a fixed address. The others use the next
     /// two
-    #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_532))]
+    #[arg(
+        short,
+        long,
+        value_name = "PORT",
+        value_parser = clap::value_parser!(u16).range(1..=65_532)
+    )]
     pub(crate) port: Option<u16>,
     /// Run a schema registry with the brokers. The command finds its URL in SCHEMA_REGISTRY_URL,
     /// and {schema-registry} in its arguments is replaced
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "0")]
     pub(crate) schema_registry: Option<u16>,
     /// The variable that gets the URL of the schema registry
-    #[arg(long, value_name = "NAME", default_value = SCHEMA_REGISTRY_VARIABLE, value_parser = variable)]
+    #[arg(
+        long,
+        value_name = "NAME",
+        default_value = SCHEMA_REGISTRY_VARIABLE,
+        value_parser = variable
+    )]
     pub(crate) schema_registry_env: String,
     /// The lines of --feed for this topic are JSON: write them with the schema of this .avsc,
     /// .proto or .json file, which is registered as TOPIC-value. May be repeated
@@ -136,7 +167,13 @@ pub struct CheckArgs {
     pub feed_key_schemas: Vec<(String, PathBuf)>,
     /// How many faults are played side by side, for a program whose copies share no port, file or
     /// database
-    #[arg(short, long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
+    #[arg(
+        short,
+        long,
+        value_name = "N",
+        default_value = "1",
+        value_parser = clap::value_parser!(u8).range(1..)
+    )]
     pub jobs: u8,
     /// How long the program may make no progress, at its start or while its result is incomplete
     #[arg(long, value_name = "DURATION", default_value = "90s", value_parser = duration)]
@@ -232,11 +269,9 @@ pub(crate) enum CompareMode {
 fn scenario() -> PossibleValuesParser {
     let faults =
         Fault::all().map(|fault| PossibleValue::new(fault.name()).help(fault.description()));
-    PossibleValuesParser::new(
-        faults.chain([
-            PossibleValue::new(Scenario::ClientCrashes.name()).help("all crashes that apply")
-        ]),
-    )
+    let all_crashes =
+        PossibleValue::new(Scenario::ClientCrashes.name()).help("all crashes that apply");
+    PossibleValuesParser::new(faults.chain([all_crashes]))
 }
 
 fn topic_name(text: &str) -> Result<String, String> {

@@ -19,15 +19,17 @@ impl FromStr for TopicSpec {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut parts = text.splitn(3, ':');
         let name = parts.next().unwrap_or_default();
+
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        if !(1..=249).contains(&name.len())
-            || !name.bytes().all(is_allowed)
-            || matches!(name, "." | "..")
-        {
+        let is_valid = (1..=249).contains(&name.len())
+            && name.bytes().all(is_allowed)
+            && !matches!(name, "." | "..");
+        if !is_valid {
             return Err(
                 "invalid topic name: use 1 to 249 characters from a-z A-Z 0-9 . _ -".to_owned()
             );
         }
+
         Ok(Self {
             name: name.to_owned(),
             partitions: count(parts.next())?,
@@ -36,12 +38,16 @@ impl FromStr for TopicSpec {
     }
 }
 
+/// Parses an optional number of partitions or replicas, which must be positive.
 fn count<T: FromStr + PartialOrd + Default>(text: Option<&str>) -> Result<Option<T>, String> {
-    let expected = || {
-        "expected NAME[:PARTITIONS[:REPLICAS]] with numbers from 1, such as orders:6:3".to_owned()
-    };
-    text.map(|text| text.parse().ok().filter(|count| *count > T::default()).ok_or_else(expected))
-        .transpose()
+    const EXPECTED: &str =
+        "expected NAME[:PARTITIONS[:REPLICAS]] with numbers from 1, such as orders:6:3";
+
+    let Some(text) = text else { return Ok(None) };
+    match text.parse::<T>() {
+        Ok(count) if count > T::default() => Ok(Some(count)),
+        _ => Err(EXPECTED.to_owned()),
+    }
 }
 
 #[cfg(test)]

@@ -17,8 +17,13 @@ use self::timeline::{seconds, write_timeline};
 
 /// The head of the HTML file. Its content security policy keeps the file from loading or running
 /// anything, even if a text was not escaped.
-const HEAD: &str = r#"<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
-<meta http-equiv="content-security-policy" content="default-src 'none'; style-src 'unsafe-inline'">"#;
+const HEAD: &str = concat!(
+    r#"<!doctype html><html lang="en"><meta charset="utf-8">"#,
+    r#"<meta name="viewport" content="width=device-width">"#,
+    "\n",
+    r#"<meta http-equiv="content-security-policy" "#,
+    r#"content="default-src 'none'; style-src 'unsafe-inline'">"#,
+);
 
 /// Returns the file of `milena cluster report --html`, which has one section for all clients.
 /// `summary` is its headline.
@@ -98,6 +103,7 @@ impl Display for HtmlReport<'_> {
         let title = Escaped(self.title);
         let style = include_str!("style.css");
         writeln!(f, "{HEAD}<title>{title}</title><style>{style}</style>")?;
+
         let (headline, rest) = self.summary.split_once('\n').unwrap_or((self.summary, ""));
         write!(f, "<main><header><h1>{title}</h1>")?;
         if !headline.is_empty() {
@@ -114,18 +120,19 @@ impl Display for HtmlReport<'_> {
             Escaped(self.command),
             Escaped(rest.trim_end())
         )?;
+
         // The failures come first, then the other runs that have not passed. Each of the two halves
         // has an overview of its own.
         let mut runs: Vec<_> = self.runs.iter().enumerate().collect();
         runs.sort_by_key(|(_, run)| Reverse(run.verdict));
-        for half in runs.chunk_by(|(_, a), (_, b)| {
-            (a.verdict == Verdict::Passed) == (b.verdict == Verdict::Passed)
-        }) {
+        let has_passed = |run: &HtmlRun<'_>| run.verdict == Verdict::Passed;
+        for half in runs.chunk_by(|(_, a), (_, b)| has_passed(a) == has_passed(b)) {
             if half.len() > 1 {
                 write_overview(f, half)?;
             }
             half.iter().try_for_each(|(index, run)| write_run(f, *index, run))?;
         }
+
         writeln!(f, "</main></html>")
     }
 }
@@ -136,10 +143,8 @@ fn write_overview(f: &mut Formatter<'_>, runs: &[(usize, &HtmlRun<'_>)]) -> fmt:
         let name = Escaped(run.name);
         let headline = Escaped(run.headline().unwrap_or_default());
         let verdict = verdict_tag(run.verdict);
-        writeln!(
-            f,
-            r##"<a href="#run-{index}"><b>{name}</b><span>{verdict}</span><span>{headline}</span></a>"##
-        )?;
+        write!(f, r##"<a href="#run-{index}"><b>{name}</b>"##)?;
+        writeln!(f, "<span>{verdict}</span><span>{headline}</span></a>")?;
     }
     f.write_str("</nav>")
 }
@@ -163,6 +168,7 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
     let description = Escaped(run.description);
     write!(f, r#"<section class="card" id="run-{index}"><header><h2>{name}</h2>{verdict}"#)?;
     writeln!(f, r#"<span class="muted">{description}</span></header>"#)?;
+
     for Remark { label, text, shows_damage } in run.remarks {
         let class = if *shows_damage { verdict_class(run.verdict) } else { "" };
         write_remark(f, class, label, text)?;
@@ -173,8 +179,10 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
     for gap in &run.report.gaps {
         write_remark(f, "warn", "incomplete", gap)?;
     }
+
     write_timeline(f, run.report)?;
     write_clients(f, &run.report.clients)?;
+
     if !run.output_tail.is_empty() {
         let open = if run.verdict == Verdict::Failed { " open" } else { "" };
         let tail = Escaped(run.output_tail);
@@ -184,21 +192,21 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
         )?;
         writeln!(f, "<pre>{tail}</pre></details>")?;
     }
+
     f.write_str("</section>")
 }
 
 fn write_remark(f: &mut Formatter<'_>, class: &str, kind: &str, text: &str) -> fmt::Result {
     let text = Escaped(text);
-    writeln!(
-        f,
-        r#"<div class="finding"><span class="tag {class}">{kind}</span><div><p>{text}</p></div></div>"#
-    )
+    write!(f, r#"<div class="finding"><span class="tag {class}">{kind}</span>"#)?;
+    writeln!(f, "<div><p>{text}</p></div></div>")
 }
 
 fn write_finding(f: &mut Formatter<'_>, finding: &Finding) -> fmt::Result {
     let (class, kind) = finding_tag(finding);
     write!(f, r#"<div class="finding"><span class="tag {class}">{kind}</span><div>"#)?;
     write!(f, "<p><b>{}</b></p>", Escaped(&finding.summary))?;
+
     if let Some(cause) = &finding.cause {
         let guess = if finding.is_guess { r#" <span class="tag">a guess</span>"# } else { "" };
         write!(f, "<p>{}{guess}</p>", Escaped(cause))?;
@@ -206,6 +214,7 @@ fn write_finding(f: &mut Formatter<'_>, finding: &Finding) -> fmt::Result {
     if let Some(advice) = &finding.advice {
         write!(f, r#"<p class="advice">{}</p>"#, Escaped(advice))?;
     }
+
     if !finding.evidence.is_empty() {
         f.write_str("<details><summary>Evidence</summary><ul>")?;
         finding.evidence.iter().try_for_each(|evidence| write_evidence(f, evidence))?;
@@ -248,8 +257,10 @@ fn write_clients(f: &mut Formatter<'_>, clients: &[ClientSummary]) -> fmt::Resul
     if clients.is_empty() {
         return Ok(());
     }
+
     f.write_str(r#"<div class="part scroll" tabindex="0"><table><tr><th>Client<th>On the wire"#)?;
     f.write_str(r#"<th class="num">Written<th class="num">Read<th class="num">Commits"#)?;
+
     for client in clients {
         let acks = client
             .acks
@@ -262,6 +273,7 @@ fn write_clients(f: &mut Formatter<'_>, clients: &[ClientSummary]) -> fmt::Resul
         ];
         let flags = flags.into_iter().filter_map(|(is_set, word)| is_set.then_some(word));
         let settings: Vec<&str> = acks.as_deref().into_iter().chain(flags).collect();
+
         write!(f, "<tr><td>{}<td>{}", Escaped(&client.name), settings.join(", "))?;
         for number in [client.records_written, client.offsets_read, client.commits] {
             write!(f, r#"<td class="num">{}"#, HumanCount(number))?;

@@ -48,15 +48,18 @@ pub(super) fn write_timeline(f: &mut Formatter<'_>, report: &Report) -> fmt::Res
     if timeline.faults.is_empty() && timeline.leaders.is_empty() && timeline.rates.is_empty() {
         return Ok(());
     }
+
     let axis = TimeAxis { end_ms: report.duration_ms.max(1) };
     f.write_str(r#"<div class="part timeline"><div class="shades">"#)?;
     for fault in &timeline.faults {
         write!(f, "<i {}></i>", axis.place(fault.from_ms, fault.to_ms))?;
     }
     f.write_str("</div>")?;
+
     write_faults(f, &axis, &timeline.faults)?;
     write_leaders(f, &axis, &timeline.leaders)?;
     write_rates(f, &axis, report)?;
+
     f.write_str(r#"<span></span><div class="axis">"#)?;
     let tick_ms = axis.tick_ms();
     for ms in (0..=axis.end_ms / tick_ms).map(|tick| tick * tick_ms) {
@@ -98,6 +101,7 @@ fn write_faults(f: &mut Formatter<'_>, axis: &TimeAxis, faults: &[FaultSpan]) ->
             None => rows.push((&fault.description, vec![fault])),
         }
     }
+
     write_rows(f, "Faults", &rows, |f, faults| {
         f.write_str(r#"<div class="track">"#)?;
         for fault in faults {
@@ -115,12 +119,14 @@ fn write_leaders(f: &mut Formatter<'_>, axis: &TimeAxis, changes: &[LeaderChange
     for change in changes {
         partitions.entry((&change.topic, change.partition)).or_default().push(change);
     }
+
     let mut rows: Vec<_> =
         partitions.into_iter().map(|((topic, id), row)| (format!("{topic}-{id}"), row)).collect();
     if rows.len() > MAX_ROWS {
         // Keep those whose leader has changed.
         rows.sort_by_key(|(_, changes)| changes.len() == 1);
     }
+
     write_rows(
         f,
         "Leaders <small>the number is the broker; hatched: no leader</small>",
@@ -134,15 +140,21 @@ fn write_leaders(f: &mut Formatter<'_>, axis: &TimeAxis, changes: &[LeaderChange
                     write!(f, r#"<i class="leaderless" {place} title="no leader from {at}"></i>"#)?;
                 } else {
                     let colour = leader % COLOURS;
-                    write!(
-                        f,
-                        r#"<i class="b{colour}" {place} title="broker {leader} from {at}">{leader}</i>"#
-                    )?;
+                    write!(f, r#"<i class="b{colour}" {place} "#)?;
+                    write!(f, r#"title="broker {leader} from {at}">{leader}</i>"#)?;
                 }
             }
             f.write_str("</div>")
         },
     )
+}
+
+/// The records that one client has written or read in each step of the timeline.
+struct RateRow<'a> {
+    /// `writes` or `reads`, which is also a class in the style sheet.
+    verb: &'static str,
+    steps: &'a [u64],
+    peak: u64,
 }
 
 fn write_rates(f: &mut Formatter<'_>, axis: &TimeAxis, report: &Report) -> fmt::Result {
@@ -151,21 +163,22 @@ fn write_rates(f: &mut Formatter<'_>, axis: &TimeAxis, report: &Report) -> fmt::
     for rate in &report.timeline.rates {
         for (verb, steps) in [("writes", &rate.records_written), ("reads", &rate.offsets_read)] {
             if let Some(&peak) = steps.iter().max().filter(|peak| **peak > 0) {
-                rows.push((format!("{verb}: {}", rate.client), (verb, steps, peak)));
+                rows.push((format!("{verb}: {}", rate.client), RateRow { verb, steps, peak }));
             }
         }
     }
-    write_rows(f, "Records per second", &rows, |f, &(verb, steps, peak)| {
+
+    write_rows(f, "Records per second", &rows, |f, &RateRow { verb, steps, peak }| {
         let width = axis.end_ms as f64 / step_ms as f64;
-        write!(
-            f,
-            r#"<div class="rate {verb}"><svg viewBox="0 0 {width:.3} 100" preserveAspectRatio="none" "#
-        )?;
-        f.write_str(r#"aria-hidden="true"><path d="M0 100"#)?;
+        write!(f, r#"<div class="rate {verb}"><svg viewBox="0 0 {width:.3} 100" "#)?;
+        f.write_str(r#"preserveAspectRatio="none" aria-hidden="true">"#)?;
+        f.write_str(r#"<path d="M0 100"#)?;
+
         let top = scale_top(steps).min(peak);
         for records in steps {
             write!(f, "V{:.0}h1", 100.0 - 100.0 * (*records as f64 / top as f64).min(1.0))?;
         }
+
         let rate = |records: u64| HumanCount(records.saturating_mul(1000).div_ceil(step_ms));
         write!(f, r#"V100z"/></svg><small>{}"#, rate(top))?;
         if peak > top {

@@ -66,7 +66,11 @@ impl ExitGuard {
     /// `docker`, with its variables.
     pub(crate) fn for_containers(engine: &Command, prefix: &str) -> Self {
         // The pause lets the engine finish a container that it is just creating.
-        let script = r#"read _; sleep 1; ids=$("$@" ps -aq --filter "name=$0"); "$@" kill $ids; "$@" rm -fv $ids"#;
+        let script = concat!(
+            r#"read _; sleep 1; ids=$("$@" ps -aq --filter "name=$0"); "#,
+            r#""$@" kill $ids; "$@" rm -fv $ids"#,
+        );
+
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", script, prefix]).arg(engine.get_program()).args(engine.get_args());
         shell.envs(engine.get_envs().filter_map(|(name, value)| Some((name, value?))));

@@ -27,26 +27,24 @@ pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec
     if missing.is_empty() || unexpected.is_empty() {
         return Vec::new();
     }
+
     let expected = with_parts(expected);
     let missing = with_parts(missing);
     let unexpected = with_parts(unexpected);
-    let mut paths: Vec<&String> = missing[0].1.keys().collect();
-    paths.sort_by_key(|path| *path != KEY_FIELD);
-    let mut identities: Vec<Vec<&String>> = paths.iter().map(|path| vec![*path]).collect();
-    if (3..=MAX_COMPOUND_PARTS).contains(&paths.len()) {
-        let without =
-            |left_out: &&String| paths.iter().copied().filter(|path| path != left_out).collect();
-        identities.extend(paths.iter().rev().map(without));
-    }
+    let identities = possible_identities(&missing[0].1);
+
     let mut best = Vec::new();
     for identity in identities {
         let name = |parts: &Parts| -> Vec<_> {
             identity.iter().map(|path| parts.get(*path).cloned()).collect()
         };
+
+        // Fields that two expected items share do not identify an item.
         let names: BTreeSet<_> = expected.iter().map(|(_, parts)| name(parts)).collect();
         if names.len() < expected.len() {
             continue;
         }
+
         let candidates: BTreeMap<_, _> =
             unexpected.iter().map(|entry| (name(&entry.1), entry)).collect();
         let mut pairs = Vec::new();
@@ -63,11 +61,26 @@ pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec
                 });
             }
         }
+
         if pairs.len() > best.len() {
             best = pairs;
         }
     }
     best
+}
+
+/// Returns the sets of fields that may identify an item with these parts. The key comes first.
+fn possible_identities(parts: &Parts) -> Vec<Vec<&String>> {
+    let mut paths: Vec<&String> = parts.keys().collect();
+    paths.sort_by_key(|path| *path != KEY_FIELD);
+
+    let mut identities: Vec<Vec<&String>> = paths.iter().map(|path| vec![*path]).collect();
+    if (3..=MAX_COMPOUND_PARTS).contains(&paths.len()) {
+        let without =
+            |left_out: &&String| paths.iter().copied().filter(|path| path != left_out).collect();
+        identities.extend(paths.iter().rev().map(without));
+    }
+    identities
 }
 
 /// Whether all numbers that have changed are smaller than expected, or all larger. `None` if they
@@ -77,6 +90,7 @@ pub(super) fn direction(altered: &[AlteredItem]) -> Option<Ordering> {
     let changes = altered.iter().flat_map(|item| &item.alteration.changes);
     let mut directions =
         changes.filter_map(|change| size(&change.actual)?.partial_cmp(&size(&change.expected)?));
+
     let first = directions.next()?;
     directions.all(|direction| direction == first).then_some(first)
 }
@@ -89,10 +103,13 @@ fn changes(expected: &Parts, actual: &Parts) -> Vec<Change> {
     let paths: BTreeSet<&String> = expected.keys().chain(actual.keys()).collect();
     let changed = paths.into_iter().filter(|path| expected.get(*path) != actual.get(*path));
     changed
-        .map(|path| Change {
-            field: (path == KEY_FIELD || !path.starts_with('@')).then(|| path.clone()),
-            expected: expected.get(path).cloned(),
-            actual: actual.get(path).cloned(),
+        .map(|path| {
+            let is_column = path != KEY_FIELD && path.starts_with('@');
+            Change {
+                field: if is_column { None } else { Some(path.clone()) },
+                expected: expected.get(path).cloned(),
+                actual: actual.get(path).cloned(),
+            }
         })
         .collect()
 }

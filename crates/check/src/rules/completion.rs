@@ -1,4 +1,5 @@
-//! [`Completion`]: decides when a program has had enough time to finish its input on a healthy cluster.
+//! [`Completion`]: decides when a program has had enough time to finish its input on a healthy
+//! cluster.
 //!
 //! Ending a run too early would accuse a sound program, so the rule is asymmetric. A result that is
 //! complete can end a run at once. A result that is incomplete gets the whole `--timeout` after its
@@ -143,10 +144,12 @@ impl Completion {
     /// Returns the ending once the run is over.
     pub(crate) fn update(&mut self, now: Duration, sample: Sample) -> Option<Ending> {
         self.record(now, sample);
+
         let is_committed = sample.commits == Commits::AtEnd;
         if is_committed && sample.missing == Some(0) {
             return Some(Ending::Finished);
         }
+
         let without_progress = now - self.progress_at;
         let idle = now - self.active_at;
         let is_looping = !is_committed && sample.rereads >= self.best.rereads + LIVELOCK_REREADS;
@@ -157,6 +160,7 @@ impl Completion {
             (Patience::UntilDone, _) | (_, Some(0)) => seems_done,
             (Patience::Full | Patience::WhileObservable, Some(_)) => false,
         };
+
         if self.patience == Patience::WhileObservable && sample.is_unobserved && idle >= MIN_QUIET {
             Some(Ending::Unobserved)
         } else if is_looping && without_progress >= self.timeout {
@@ -180,6 +184,7 @@ impl Completion {
     fn record(&mut self, now: Duration, sample: Sample) {
         let best = &mut self.best;
         let profile = &mut self.profile;
+
         if sample.result_version > best.result_version {
             profile.result_pause = profile.result_pause.max(now - self.changed_at);
             profile.work_time = now;
@@ -188,6 +193,7 @@ impl Completion {
             self.changed_at = now;
             self.active_at = now;
         }
+
         let lag = (sample.fed as u64).saturating_sub(sample.committed.try_into().unwrap_or(0));
         profile.largest_lag = profile.largest_lag.max(lag);
 
@@ -197,11 +203,14 @@ impl Completion {
             best.committed = sample.committed;
             self.committed_at = now;
         }
+
         let lacks_less = sample.missing.unwrap_or(u64::MAX) < best.missing.unwrap_or(u64::MAX);
         if lacks_less {
             best.missing = sample.missing;
         }
-        if has_committed || lacks_less || sample.fetched > best.fetched || sample.fed > best.fed {
+
+        let has_more_input = sample.fetched > best.fetched || sample.fed > best.fed;
+        if has_committed || lacks_less || has_more_input {
             best.fetched = best.fetched.max(sample.fetched);
             best.fed = sample.fed;
             best.rereads = sample.rereads;

@@ -90,7 +90,7 @@ pub(super) fn cover(
         // An altered total may name its last input, although it is wrong because an earlier one has
         // become a dead letter. An altered dead letter still stands for the same input, and only
         // reports another error.
-        let line = result.line.filter(|_| !result.is_altered || are_letters_missing);
+        let line = if result.is_altered && !are_letters_missing { None } else { result.line };
 
         // A letter that is known to hold another input cannot be that of a traced result, whatever
         // its key is.
@@ -101,7 +101,10 @@ pub(super) fn cover(
             continue;
         }
 
-        let may_be_mentioned = line.map_or(!mentioned.is_empty(), |line| mentioned.contains(&line));
+        let may_be_mentioned = match line {
+            Some(line) => mentioned.contains(&line),
+            None => !mentioned.is_empty(),
+        };
         let is_all_traced = line.is_some() && untraced.is_empty();
         if !may_be_mentioned && (is_all_traced || (keeps_keys && !has_letter_with_key)) {
             return LetterCoverage::Incomplete;

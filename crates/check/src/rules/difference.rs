@@ -75,10 +75,12 @@ impl SourceDifference {
         let mut facts = Vec::new();
         let source = || self.source.clone();
         let expected = self.expected;
+
         let lost = self.lost();
         if !lost.is_empty() {
             facts.push(Fact::Missing { source: source(), items: lost.excerpt(), expected });
         }
+
         if !self.altered.is_empty() {
             let examples = self
                 .altered
@@ -93,12 +95,14 @@ impl SourceDifference {
                 examples,
             });
         }
+
         let new = self.unexpected.without(
             &self.altered.iter().map(|item| (item.actual.clone(), String::new())).collect(),
         );
         if !new.is_empty() {
             facts.push(Fact::Unexpected(source(), new.excerpt()));
         }
+
         if !self.duplicates.is_empty() {
             facts.push(Fact::Duplicates(self.source.clone(), self.duplicates.excerpt()));
         }
@@ -131,6 +135,7 @@ impl Difference {
                 ));
             }
         }
+
         let lengths: BTreeSet<usize> = ids.iter().map(String::len).collect();
         let records = result.topics.values().flatten();
         for text in
@@ -142,19 +147,20 @@ impl Difference {
                 // `order-100` is there.
                 let mut prefixes = lengths.iter().rev().filter_map(|length| rest.get(..*length));
                 let id = prefixes.find(|prefix| is_found.contains_key(prefix));
-                is_found.extend(id.map(|id| (id, true)));
-                rest = &rest[id.map_or(1, <[u8]>::len)..];
+                match id {
+                    Some(id) => {
+                        is_found.insert(id, true);
+                        rest = &rest[id.len()..];
+                    }
+                    None => rest = &rest[1..],
+                }
             }
         }
+
         let entry = |id: &String| (Item::of_line(id), id.clone());
         let found = ids.iter().filter(|id| is_found[id.as_bytes()]).map(entry).collect();
-        Ok(Self {
-            sources: vec![SourceDifference::new(
-                Source::Accepted,
-                &ids.iter().map(entry).collect(),
-                &found,
-            )],
-        })
+        let expected = ids.iter().map(entry).collect();
+        Ok(Self { sources: vec![SourceDifference::new(Source::Accepted, &expected, &found)] })
     }
 
     /// The number of items that are missing although their ids of `--id-field` are there. They may
@@ -201,6 +207,7 @@ impl Difference {
         if self.letter_coverage(has_only_gained) == LetterCoverage::Incomplete {
             return Vec::new();
         }
+
         self.sources
             .iter()
             .filter(|part| has_only_gained(part))

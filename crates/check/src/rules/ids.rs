@@ -47,9 +47,23 @@ pub(crate) struct Listing {
 /// Tells from which line of the input a result comes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tracer {
-    /// Each of these ids is the value of that part of a result, or with `None` a word anywhere in
-    /// it.
-    links: Vec<(Arc<InputIds>, Option<String>)>,
+    links: Vec<Link>,
+}
+
+/// Where a result has the id of its input.
+#[derive(Debug, Clone)]
+struct Link {
+    ids: Arc<InputIds>,
+    /// The part of the result whose value is the id; `None` if the id is a word anywhere in it.
+    path: Option<String>,
+}
+
+/// The ids that one field has in the records of an output.
+#[derive(Default)]
+struct IdsInField {
+    /// The number of records with any id in this field.
+    records: usize,
+    listed: BTreeSet<String>,
 }
 
 impl InputLines {
@@ -69,6 +83,7 @@ impl InputLines {
                 *key_counts.entry(key.clone()).or_default() += 1;
             }
         }
+
         Self { records, unique_fields, by_value, key_counts }
     }
 
@@ -125,12 +140,13 @@ impl InputLines {
                     .extend(ids.in_record(letter).into_iter().filter_map(|id| ids.lines.get(id)));
                 continue;
             }
-            for (_, text) in
-                letter.fields.iter().filter(|(path, _)| field_name(path) == field_name(&ids.field))
-            {
-                by_short_id.extend(ids.lines.get(&plain_value(text).0).copied());
+
+            let has_same_name = |path: &str| field_name(path) == field_name(&ids.field);
+            for (_, text) in letter.fields.iter().filter(|(path, _)| has_same_name(path)) {
+                by_short_id.extend(ids.lines.get(&plain_value(text).text).copied());
             }
         }
+
         if by_long_id.is_empty() { by_short_id } else { by_long_id }
     }
 
@@ -152,6 +168,7 @@ impl InputLines {
                 return Err(Fact::ShortId(id));
             }
         }
+
         InputIds::new(&self.records, field).map(Arc::new).map_err(Fact::RepeatedId)
     }
 
@@ -167,18 +184,22 @@ impl InputLines {
             if is_line_number || ids.field == VALUE_FIELD {
                 continue;
             }
-            let mut by_path = BTreeMap::<&str, (usize, BTreeSet<String>)>::new();
+
+            let mut by_path = BTreeMap::<&str, IdsInField>::new();
             for (path, found) in records.iter().flat_map(|record| ids.by_field(record)) {
-                let (holders, listed) = by_path.entry(path).or_default();
-                *holders += 1;
-                listed.extend(found.into_iter().map(str::to_owned));
+                let in_field = by_path.entry(path).or_default();
+                in_field.records += 1;
+                in_field.listed.extend(found.into_iter().map(str::to_owned));
             }
-            for (path, (holders, listed)) in by_path {
-                if listed.len() >= 2 * holders {
+
+            for (path, IdsInField { records, listed }) in by_path {
+                // A listing has at least two inputs for each record, on average.
+                if listed.len() >= 2 * records {
                     listings.push(Listing { ids: Arc::clone(ids), path: path.to_owned(), listed });
                 }
             }
         }
+
         listings.into_iter().max_by_key(|listing| (listing.ids.are_long, listing.listed.len()))
     }
 
@@ -191,6 +212,7 @@ impl InputLines {
     /// of their own.
     pub(crate) fn tracer(&self, expected: &Items) -> Tracer {
         let results: Vec<_> = expected.iter().map(|(item, _)| item.parts()).collect();
+
         let mut strong = Vec::new();
         let mut weak = Vec::new();
         for ids in &self.unique_fields {
@@ -198,15 +220,17 @@ impl InputLines {
             for path in paths.chain(ids.are_long.then_some(None)) {
                 let lines = results.iter().map(|parts| ids.line_of(parts, path.as_deref()));
                 let Some(lines) = lines.collect::<Option<BTreeSet<_>>>() else { continue };
+
                 let has_same_name = ids.field != KEY_FIELD
                     && path.as_deref().map(field_name) == Some(field_name(&ids.field));
                 if ids.are_long || has_same_name {
-                    strong.push((Arc::clone(ids), path));
+                    strong.push(Link { ids: Arc::clone(ids), path });
                 } else if lines.len() == results.len() && 2 * lines.len() >= ids.lines.len() {
-                    weak.push((Arc::clone(ids), path));
+                    weak.push(Link { ids: Arc::clone(ids), path });
                 }
             }
         }
+
         Tracer { links: if strong.is_empty() { weak } else { strong } }
     }
 }
@@ -222,6 +246,7 @@ impl InputIds {
                 }
             }
         }
+
         let lengths = lines.keys().map(String::len).collect();
         let are_long = lines.keys().all(|id| id.chars().count() >= MIN_ID_CHARS);
         Ok(Self { field: field.to_owned(), lines, lengths, are_long })
@@ -240,6 +265,7 @@ impl InputIds {
                 *most = equal.len().max(*most);
             }
         }
+
         copies.into_iter().flat_map(|(id, copies)| std::iter::repeat_n(id, copies)).collect()
     }
 
@@ -247,6 +273,7 @@ impl InputIds {
     fn by_field<'a>(&self, record: &'a OutputRecord) -> BTreeMap<&'a str, Vec<&str>> {
         let mut found = BTreeMap::<&str, Vec<&str>>::new();
         found.insert(KEY_FIELD, self.find(record.key.as_deref().unwrap_or_default()));
+
         let value = record.value.as_deref().unwrap_or_default();
         if record.fields.is_empty() {
             // Printing JSON again undoes escapes such as `\u00e9` and `\/`.
@@ -258,9 +285,11 @@ impl InputIds {
                 record.fields.iter().flat_map(|(path, _)| self.find(path)).collect();
             found.insert(VALUE_FIELD, named.into_iter().collect());
         }
+
         for (path, text) in &record.fields {
-            found.entry(path).or_default().extend(self.find(&plain_value(text).0));
+            found.entry(path).or_default().extend(self.find(&plain_value(text).text));
         }
+
         found.retain(|_, ids| !ids.is_empty());
         found
     }
@@ -271,22 +300,27 @@ impl InputIds {
         let bytes = text.as_bytes();
         let mut start = 0;
         let mut found = Vec::new();
+
         while start < bytes.len() {
-            let mut next = start + 1;
-            if is_word_start(&bytes[..start]) {
-                let ends = self.lengths.iter().rev().map(|length| start + length);
-                let mut ends =
-                    ends.filter(|end| !bytes.get(*end).is_some_and(u8::is_ascii_alphanumeric));
-                if let Some((id, _)) =
-                    ends.find_map(|end| self.lines.get_key_value(text.get(start..end)?))
-                {
-                    found.push(id.as_str());
-                    next = start + id.len();
-                }
+            if is_word_start(&bytes[..start])
+                && let Some(id) = self.longest_id_at(text, start)
+            {
+                found.push(id);
+                start += id.len();
+            } else {
+                start += 1;
             }
-            start = next;
         }
         found
+    }
+
+    /// Returns the longest id that begins at this byte of the text, and ends with a word.
+    fn longest_id_at(&self, text: &str, start: usize) -> Option<&str> {
+        let is_word_end =
+            |end: &usize| !text.as_bytes().get(*end).is_some_and(u8::is_ascii_alphanumeric);
+        let mut ends = self.lengths.iter().rev().map(|length| start + length).filter(is_word_end);
+        let (id, _) = ends.find_map(|end| self.lines.get_key_value(text.get(start..end)?))?;
+        Some(id)
     }
 
     fn line_of(&self, parts: &BTreeMap<String, String>, path: Option<&str>) -> Option<LineIndex> {
@@ -319,7 +353,7 @@ impl Tracer {
     /// `None` unless all links lead to the same line.
     pub(crate) fn line_of(&self, item: &Item) -> Option<LineIndex> {
         let parts = item.parts();
-        the_only(self.links.iter().map(|(ids, path)| ids.line_of(&parts, path.as_deref())))?
+        the_only(self.links.iter().map(|link| link.ids.line_of(&parts, link.path.as_deref())))?
     }
 }
 
@@ -377,7 +411,7 @@ fn values_of(record: &OutputRecord, field: &str) -> Vec<String> {
             .fields
             .iter()
             .filter(|(path, _)| path == field)
-            .map(|(_, text)| plain_value(text).0)
+            .map(|(_, text)| plain_value(text).text)
             .collect(),
     };
     values.retain(|value| !value.is_empty());

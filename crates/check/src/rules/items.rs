@@ -29,6 +29,7 @@ impl Item {
     pub(crate) fn parts(&self) -> BTreeMap<String, String> {
         let mut parts: BTreeMap<_, _> =
             self.key.iter().map(|key| (KEY_FIELD.to_owned(), key.clone())).collect();
+
         if let Some(text) = &self.content {
             let separator =
                 ['\t', '|', ',', ';'].into_iter().find(|separator| text.contains(*separator));
@@ -43,21 +44,30 @@ impl Item {
                     .map(|(index, text)| (format!("@{index:03}"), text.to_owned())),
             );
         }
+
+        // The elements of an array have the same path, and become one part.
         for elements in self.fields.chunk_by(|a, b| a.0 == b.0) {
-            let values: Vec<_> = elements.iter().map(|(_, text)| plain_value(text).0).collect();
+            let values: Vec<_> = elements.iter().map(|(_, text)| plain_value(text).text).collect();
             parts.insert(elements[0].0.clone(), values.join(", "));
         }
         parts
     }
 }
 
-/// A multiset. Each item has its number of copies, and the text of one copy for the report.
+/// A multiset of items.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Items(BTreeMap<Item, (u64, String)>);
+pub(crate) struct Items(BTreeMap<Item, Copies>);
+
+#[derive(Debug, Clone)]
+struct Copies {
+    count: u64,
+    /// The text of the first copy, for the report.
+    text: String,
+}
 
 impl Items {
     pub(crate) fn total(&self) -> u64 {
-        self.0.values().map(|(copies, _)| copies).sum()
+        self.0.values().map(|copies| copies.count).sum()
     }
 
     pub(crate) fn distinct(&self) -> usize {
@@ -70,11 +80,11 @@ impl Items {
 
     /// The distinct items, with their texts.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Item, &str)> {
-        self.0.iter().map(|(item, (_, text))| (item, text.as_str()))
+        self.0.iter().map(|(item, copies)| (item, copies.text.as_str()))
     }
 
     pub(crate) fn without_duplicates(mut self) -> Self {
-        self.0.values_mut().for_each(|(copies, _)| *copies = 1);
+        self.0.values_mut().for_each(|copies| copies.count = 1);
         self
     }
 
@@ -84,15 +94,15 @@ impl Items {
 
     /// Keeps the items whose text satisfies `keep`.
     pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
-        self.0.retain(|_, (_, text)| keep(text));
+        self.0.retain(|_, copies| keep(&copies.text));
     }
 
     /// Returns the number of items with each key, including their copies.
     pub(super) fn count_by_key(&self) -> BTreeMap<&str, u64> {
         let mut counts = BTreeMap::new();
-        for (item, (copies, _)) in &self.0 {
+        for (item, copies) in &self.0 {
             if let Some(key) = &item.key {
-                *counts.entry(key.as_str()).or_default() += copies;
+                *counts.entry(key.as_str()).or_default() += copies.count;
             }
         }
         counts
@@ -110,17 +120,18 @@ impl Items {
 
     pub(super) fn without(&self, other: &Self) -> Self {
         let mut rest = Self::default();
-        for (item, (copies, text)) in &self.0 {
-            let others = other.0.get(item).map_or(0, |(copies, _)| *copies);
-            if *copies > others {
-                rest.0.insert(item.clone(), (copies - others, text.clone()));
+        for (item, Copies { count, text }) in &self.0 {
+            let others = other.0.get(item).map_or(0, |copies| copies.count);
+            if *count > others {
+                rest.0.insert(item.clone(), Copies { count: count - others, text: text.clone() });
             }
         }
         rest
     }
 
     pub(super) fn excerpt(&self) -> Excerpt {
-        let examples = self.0.values().take(MAX_EXAMPLES).map(|(_, text)| text.clone()).collect();
+        let examples =
+            self.0.values().take(MAX_EXAMPLES).map(|copies| copies.text.clone()).collect();
         Excerpt { total: self.total(), examples }
     }
 }
@@ -129,7 +140,7 @@ impl FromIterator<(Item, String)> for Items {
     fn from_iter<T: IntoIterator<Item = (Item, String)>>(entries: T) -> Self {
         let mut items = Self::default();
         for (item, text) in entries {
-            items.0.entry(item).or_insert((0, text)).0 += 1;
+            items.0.entry(item).or_insert(Copies { count: 0, text }).count += 1;
         }
         items
     }

@@ -1,4 +1,5 @@
-//! [`Judgement`]: a verdict with its reasons, as data. The rules never see a sentence; those are in `wording.rs`.
+//! [`Judgement`]: a verdict with its reasons, as data. The rules never see a sentence; those are in
+//! `wording.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;

@@ -1,4 +1,5 @@
-//! [`Profile`]: how a program works without faults. It decides which faults apply, how long they wait, and how their input is metered.
+//! [`Profile`]: how a program works without faults. It decides which faults apply, how long they
+//! wait, and how their input is metered.
 //!
 //! No option of the comparison is known here. A topic that the user ignores can still be the only
 //! way of a record to the result, as a retry topic is, so the faults must hit it like any other.
@@ -75,6 +76,7 @@ impl SlowInput {
         if run_time <= MAX_WORK_TIME {
             return None;
         }
+
         let enough_lines = (ENOUGH_WORK_TIME.div_duration_f64(line_time) as usize)
             .next_multiple_of(MIN_ENOUGH_LINES);
         let enough_lines = enough_lines.max(MIN_ENOUGH_LINES);
@@ -113,6 +115,7 @@ impl Tail {
     /// or not.
     pub(crate) fn new(output: &RunResult, input_lines: usize) -> Self {
         let is_smaller_than_input = |size: &usize| (1..input_lines).contains(size);
+
         let mut sizes = vec![output.lines.iter().collect::<BTreeSet<_>>().len()];
         let mut topics = Vec::new();
         for (name, records) in &output.topics {
@@ -125,14 +128,9 @@ impl Tail {
                 topics.push(name.clone());
             }
         }
-        Self {
-            lines: sizes
-                .into_iter()
-                .filter(is_smaller_than_input)
-                .min()
-                .map_or(0, |size| size.div_ceil(4)),
-            topics,
-        }
+
+        let smallest = sizes.into_iter().filter(is_smaller_than_input).min();
+        Self { lines: smallest.map_or(0, |size| size.div_ceil(4)), topics }
     }
 
     /// Each topic gets a round of its own, because the faults disturb one topic at a time.
@@ -266,6 +264,9 @@ impl Profile {
     /// A rough time for a run with this fault, for the progress display.
     pub(crate) fn estimate(&self, fault: Fault) -> Duration {
         let long_holds = LONG_HOLD.as_secs() * self.usage.written_topics.len() as u64;
+
+        // How often the fault starts the program, how many commits it waits for, and the seconds of
+        // its fixed waits.
         let (starts, commits, seconds) = match fault {
             Fault::Crash(CrashPoint::AfterCommit) => (5, 10, 2 + long_holds),
             Fault::Crash(CrashPoint::BeforeWrite) if !self.usage.commits => (4, 2, 2 + long_holds),
@@ -290,6 +291,7 @@ impl Profile {
             Fault::Cluster(Scenario::DeadHost | Scenario::Outage) => (1, 2, 15),
             Fault::Cluster(_) | Fault::SessionExpires => (1, 2, 5),
         };
+
         self.preparation_time
             + self.startup_time * starts
             + self.commit_interval * commits

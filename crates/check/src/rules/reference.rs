@@ -18,7 +18,7 @@ use super::generated::{is_generated, looks_generated};
 use super::ids::{InputIds, InputLines, Listing, Tracer};
 use super::items::{Item, Items};
 use super::judgement::{Advice, Fact, Judgement, ReferencePart, Source};
-use super::result::{KEY_FIELD, OutputRecord, RunResult, plain_value};
+use super::result::{KEY_FIELD, OutputRecord, PlainValue, RunResult, plain_value};
 use crate::args::CompareMode;
 
 /// Stands for the value of a generated field.
@@ -146,11 +146,13 @@ impl Reference {
     /// Why the runs are no reference.
     pub(crate) fn derive(runs: &[&RunResult], options: &CompareOptions) -> Result<Self, Judgement> {
         let ids = options.ids()?;
+
         let names: BTreeSet<&String> = runs.iter().flat_map(|run| run.topics.keys()).collect();
         let mut outputs = Vec::new();
         for topic in names.into_iter().map(Some).chain([None]) {
             outputs.push(ExpectedOutput::derive(topic, runs, ids.as_ref(), options)?);
         }
+
         if ids.is_some() && !outputs.iter().any(|output| output.comparison.source().is_ids()) {
             return Err(Judgement::undecided(vec![Fact::NoOutputHasIds], Vec::new()));
         }
@@ -169,13 +171,14 @@ impl Reference {
     /// An output of which the check has left a part out misses nothing in that result.
     pub(crate) fn test_with(&self, control: &RunResult) -> Result<(), Judgement> {
         let mut outputs = self.outputs.iter().filter(|output| output.needs_control);
-        match outputs.find(|output| output.comparison.items(control).contains_all(&output.items)) {
-            Some(blind) => Err(Judgement::undecided(
-                vec![Fact::BlindComparison(blind.part())],
-                vec![Advice::ChooseForm(blind.part())],
-            )),
-            None => Ok(()),
-        }
+        let misses_nothing =
+            |output: &&ExpectedOutput| output.comparison.items(control).contains_all(&output.items);
+        let Some(blind) = outputs.find(misses_nothing) else { return Ok(()) };
+
+        Err(Judgement::undecided(
+            vec![Fact::BlindComparison(blind.part())],
+            vec![Advice::ChooseForm(blind.part())],
+        ))
     }
 
     /// Whether a later record can hide the loss of an earlier one, so that only a fault at the end
@@ -193,10 +196,12 @@ impl Reference {
     pub(crate) fn compare(&self, result: &RunResult) -> Difference {
         let mut sources: Vec<_> =
             self.outputs.iter().map(|output| output.compare(result, &self.input)).collect();
+
         for (name, records) in &result.topics {
             if sources.iter().any(|part| part.source.topic() == Some(name)) {
                 continue;
             }
+
             let comparison = match &self.ids {
                 Some(ids) if has_ids(records, ids) => Comparison::Ids {
                     topic: Some(name.clone()),
@@ -208,6 +213,7 @@ impl Reference {
                     Form::new(CompareMode::Records, BTreeSet::new()),
                 ),
             };
+
             let mut difference = SourceDifference::new(
                 comparison.source(),
                 &Items::default(),
@@ -216,6 +222,7 @@ impl Reference {
             difference.letters = comparison.letters(result, &difference, &self.input);
             sources.push(difference);
         }
+
         Difference { sources }
     }
 
@@ -225,7 +232,9 @@ impl Reference {
         for output in &self.outputs {
             let lines: Option<BTreeSet<_>> =
                 output.items.iter().map(|(item, _)| output.tracer.line_of(item)).collect();
-            if let Some(lines) = lines.filter(|lines| !lines.is_empty()) {
+            if let Some(lines) = lines
+                && !lines.is_empty()
+            {
                 facts.push(Fact::ReachedInputs {
                     source: output.comparison.source(),
                     inputs: lines.len(),
@@ -263,7 +272,9 @@ impl ExpectedOutput {
             (None, Some(name)) => Comparison::Topic(name.clone(), find_form(name, runs, options)),
             (None, None) => Comparison::Lines,
         };
-        let records = records.into_iter().next().filter(|_| chosen.is_none() && ids.is_none());
+
+        let is_form_open = chosen.is_none() && ids.is_none();
+        let records = if is_form_open { records.into_iter().next() } else { None };
         let listing = records.as_ref().and_then(|records| options.input.listing(records));
         let items = agree(&comparison.source(), runs.iter().map(|run| comparison.items(run)))
             .map_err(|difference| {
@@ -272,6 +283,7 @@ impl ExpectedOutput {
                 let advice = [Advice::SuspectRaceOrHang].into_iter().chain(options);
                 Judgement::undecided(facts.collect(), advice.collect())
             })?;
+
         let asked_for =
             Form::new(chosen.unwrap_or(CompareMode::Records), options.ignored_fields.clone());
         let needs_control = matches!(&comparison, Comparison::Topic(_, form) if *form != asked_for);
@@ -288,22 +300,26 @@ impl ExpectedOutput {
         if difference.is_empty() {
             return difference;
         }
+
         if let (Comparison::Topic(name, form), Some(records)) = (&self.comparison, &self.records) {
             difference.may_be_superseded =
                 !difference.missing.is_empty() && form.may_supersede(result.records(name), records);
         }
+
         if let Some(listing) = &self.listing
             && !difference.unexpected.is_empty()
         {
             difference.id_field_advice = Some(id_field_advice(listing));
             difference.is_regrouped = listing.is_complete_in(&records_of(result, source.topic()));
         }
+
         for (item, text) in difference.lost().iter() {
-            difference
-                .origins
-                .extend(self.tracer.line_of(item).map(|line| (line, text.to_owned())));
+            if let Some(line) = self.tracer.line_of(item) {
+                difference.origins.push((line, text.to_owned()));
+            }
         }
         difference.origins.sort();
+
         difference.missing_results = self.missing_results(&difference, input);
         difference.letters = self.comparison.letters(result, &difference, input);
         difference
@@ -329,7 +345,7 @@ impl ExpectedOutput {
 
         let difference =
             SourceDifference::new(comparison.source(), &expected, &comparison.items(result));
-        (!difference.missing.is_empty()).then(|| Box::new(difference))
+        if difference.missing.is_empty() { None } else { Some(Box::new(difference)) }
     }
 
     fn missing_results(&self, difference: &SourceDifference, input: &InputLines) -> MissingResults {
@@ -352,6 +368,7 @@ impl ExpectedOutput {
                     0 | 1 => expected_by_key.get(key) == Some(&1),
                     _ => false,
                 });
+
             results.push(MissingResult {
                 key: item.key.clone(),
                 has_key_of_one_input,
@@ -456,13 +473,16 @@ fn find_stricter_comparison(
 ) -> Option<(Comparison, Items)> {
     let mut records = runs.iter().flat_map(|run| records_of(run, topic.map(String::as_str)));
     let has_bundles = records.any(|record| BTreeSet::from_iter(ids.in_record(&record)).len() > 1);
+
     // Bundles may shift after a fault, even if they are the same in each run without faults.
-    let whole = (!has_bundles).then(|| match topic {
-        Some(name) => Comparison::Topic(name.clone(), find_form(name, runs, options)),
-        None => Comparison::Lines,
-    });
+    let whole = match topic {
+        _ if has_bundles => None,
+        Some(name) => Some(Comparison::Topic(name.clone(), find_form(name, runs, options))),
+        None => Some(Comparison::Lines),
+    };
     let copies =
         Comparison::Ids { topic: topic.cloned(), ids: Arc::clone(ids), counts_copies: true };
+
     whole.into_iter().chain([copies]).find_map(|comparison| {
         let items =
             agree(&comparison.source(), runs.iter().map(|run| comparison.items(run))).ok()?;
@@ -478,9 +498,11 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
     let runs: Vec<_> = results.iter().map(|run| run.records(topic)).collect();
     let all = || runs.iter().copied().flatten();
     let has_keys = all().all(|record| record.key.is_some());
+
     let whole = Form::new(Records, options.ignored_fields.clone());
     let without_generated = without_generated_fields(&whole, topic, results);
     let chosen = options.modes.get(topic).copied();
+
     let mut candidates = Vec::new();
     for base in [&whole, &without_generated] {
         let modes = match chosen {
@@ -490,6 +512,7 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
         };
         candidates.extend(modes.into_iter().map(|mode| Form { mode, ..base.clone() }));
     }
+
     let keys = Form { mode: Keys, ..whole };
     let is_undecodable = all().all(|record| record.fields.is_empty());
     if chosen.is_none()
@@ -499,6 +522,7 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
     {
         candidates.push(keys);
     }
+
     for form in candidates {
         match agree(&form.source(topic), runs.iter().map(|run| form.items(run))) {
             // The runs differ only in their duplicates. This form and all weaker ones would hide
@@ -508,6 +532,7 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
             Err(_) => {}
         }
     }
+
     Form { mode: chosen.unwrap_or(Records), ..without_generated }
 }
 
@@ -530,27 +555,32 @@ fn without_generated_fields(form: &Form, topic: &str, runs: &[&RunResult]) -> Fo
 fn find_generated_fields(form: &Form, topic: &str, runs: &[&RunResult]) -> Form {
     let mut runs_with_value = BTreeMap::<(&str, String), usize>::new();
     let mut meaningful = BTreeSet::new();
+
     for run in runs {
         let mut values = BTreeSet::new();
         for record in run.records(topic) {
             values.extend(
                 record.fields.iter().map(|(path, text)| (path.as_str(), plain_value(text))),
             );
-            values.extend(record.key.iter().map(|key| (KEY_FIELD, (key.clone(), true))));
+            if let Some(key) = &record.key {
+                values.insert((KEY_FIELD, PlainValue { text: key.clone(), is_string: true }));
+            }
         }
-        for (path, (text, is_string)) in values {
+
+        for (path, PlainValue { text, is_string }) in values {
             if !run.period.as_ref().is_some_and(|period| is_generated(&text, is_string, period)) {
                 meaningful.insert(path);
             }
             *runs_with_value.entry((path, text)).or_default() += 1;
         }
     }
-    meaningful.extend(
-        runs_with_value
-            .iter()
-            .filter(|(_, count)| **count >= runs.len())
-            .map(|((path, _), _)| *path),
-    );
+
+    for ((path, _), count) in &runs_with_value {
+        if *count >= runs.len() {
+            meaningful.insert(*path);
+        }
+    }
+
     let generated =
         runs_with_value.keys().map(|(path, _)| *path).filter(|path| !meaningful.contains(path));
     let mut wider = form.clone();
@@ -606,6 +636,7 @@ impl Form {
             let form = Self { mode, ..self.clone() };
             form.items(actual).contains_all(&form.items(expected))
         };
+
         let has_keys = self.compares_keys() && expected.iter().all(|record| record.key.is_some());
         has_keys && is_complete_in(CompareMode::Keys) && is_complete_in(CompareMode::Latest)
     }
@@ -640,19 +671,18 @@ impl Form {
             self.compares_keys() || !(self.ignores(KEY_FIELD) || looks_generated(key, true))
         };
         let mut item = Item { key: record.key.clone().filter(is_compared), ..Item::default() };
+
         match self.mode {
             CompareMode::Keys => {}
             _ if record.fields.is_empty() => item.content = record.value.clone(),
             _ => {
                 for (path, text) in record.fields.iter().filter(|(path, _)| !self.ignores(path)) {
                     let is_generated = self.generated_fields.contains(path) && {
-                        let (value, is_string) = plain_value(text);
-                        looks_generated(&value, is_string)
+                        let value = plain_value(text);
+                        looks_generated(&value.text, value.is_string)
                     };
-                    item.fields.push((
-                        path.clone(),
-                        if is_generated { GENERATED } else { text }.to_owned(),
-                    ));
+                    let text = if is_generated { GENERATED } else { text };
+                    item.fields.push((path.clone(), text.to_owned()));
                 }
                 // An object of which all fields are ignored must not equal a tombstone.
                 item.content = item.fields.is_empty().then(String::new);

@@ -67,7 +67,10 @@ impl OutputRecord {
     /// The key and the value, for a report.
     pub(crate) fn describe(&self) -> String {
         let value = self.value.as_deref().unwrap_or("null");
-        self.key.as_ref().map_or_else(|| value.to_owned(), |key| format!("{key} => {value}"))
+        match &self.key {
+            Some(key) => format!("{key} => {value}"),
+            None => value.to_owned(),
+        }
     }
 }
 
@@ -89,18 +92,28 @@ fn flatten(path: &str, indexes: &str, value: &Value, fields: &mut Vec<(String, S
     }
 }
 
-/// Returns the text of a field without its indexes and its quotes, and whether it is a string.
-pub(crate) fn plain_value(text: &str) -> (String, bool) {
+/// The value of a field without its indexes and its quotes.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PlainValue {
+    pub(crate) text: String,
+    pub(crate) is_string: bool,
+}
+
+/// Reads the text of one of [`OutputRecord::fields`], such as `[0]"paid"`.
+pub(crate) fn plain_value(text: &str) -> PlainValue {
     let mut json = text;
     while let Some((index, rest)) = json.strip_prefix('[').and_then(|rest| rest.split_once(']'))
         && !index.is_empty()
     {
         json = rest;
     }
-    match json.starts_with('"').then(|| serde_json::from_str(json)) {
-        Some(Ok(string)) => (string, true),
-        _ => (json.to_owned(), false),
+
+    if json.starts_with('"')
+        && let Ok(text) = serde_json::from_str(json)
+    {
+        return PlainValue { text, is_string: true };
     }
+    PlainValue { text: json.to_owned(), is_string: false }
 }
 
 /// Escapes binary data. Replacing its invalid bytes would make different values equal.

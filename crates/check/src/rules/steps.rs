@@ -228,6 +228,7 @@ impl StepProfile {
                 &[BriefOutage],
             ),
         };
+
         let mut rounds = Vec::new();
         for (index, steps) in self.steps.iter().enumerate() {
             let mut add = |input, step, actions: &[StepAction]| {
@@ -238,23 +239,26 @@ impl StepProfile {
                     action,
                     input,
                 }));
-                if actions.contains(&BriefOutage)
-                    && self.protocols.get(index) == Some(&WireProtocol::Http1)
-                {
+                let is_http1 = self.protocols.get(index) == Some(&WireProtocol::Http1);
+                if is_http1 && actions.contains(&BriefOutage) {
                     rounds.push(StepRound { dependency, step, action: ErrorResponses, input });
                 }
             };
+
             let last_step = MAX_STEPS.min(*steps);
-            for input in [RoundInput::Line].into_iter().chain(has_tail.then_some(RoundInput::Tail))
-            {
+            let inputs: &[_] =
+                if has_tail { &[RoundInput::Line, RoundInput::Tail] } else { &[RoundInput::Line] };
+            for &input in inputs {
                 (1..=last_step).for_each(|step| add(input, step, at_each_step));
                 add(input, last_step, at_last_step);
             }
+
             // After a pause, a program may flush the first line of a burst alone. Its first full
             // batch then begins with the next step.
             add(RoundInput::Burst, 1, in_burst);
             add(RoundInput::Burst, last_step + 1, in_burst);
         }
+
         rounds.sort_by_key(|round| round.input);
         rounds
     }
@@ -319,15 +323,29 @@ mod tests {
         #[test]
         fn check_48_error_responses_meet_the_steps_of_a_brief_outage_only_in_http_1(
             steps in 1..2 * MAX_STEPS,
-            protocol in prop::sample::select(&[WireProtocol::Http1, WireProtocol::Http2, WireProtocol::Tls, WireProtocol::Other][..]),
+            protocol in prop::sample::select(&[
+                WireProtocol::Http1,
+                WireProtocol::Http2,
+                WireProtocol::Tls,
+                WireProtocol::Other,
+            ][..]),
             has_tail: bool,
         ) {
-            let profile = StepProfile { steps: vec![steps], protocols: vec![protocol], ..StepProfile::default() };
+            let profile = StepProfile {
+                steps: vec![steps],
+                protocols: vec![protocol],
+                ..StepProfile::default()
+            };
             let rounds = profile.rounds(DependencyFault::Outage, has_tail);
             let places = |action| -> Vec<_> {
-                rounds.iter().filter(|round| round.action == action).map(|round| (round.input, round.step)).collect()
+                let matching = rounds.iter().filter(|round| round.action == action);
+                matching.map(|round| (round.input, round.step)).collect()
             };
-            let expected = if protocol == WireProtocol::Http1 { places(StepAction::BriefOutage) } else { Vec::new() };
+            let expected = if protocol == WireProtocol::Http1 {
+                places(StepAction::BriefOutage)
+            } else {
+                Vec::new()
+            };
             prop_assert_eq!(places(StepAction::ErrorResponses), expected);
         }
 
@@ -361,7 +379,10 @@ mod tests {
             for (fault, actions) in [
                 (DependencyFault::Crash, &[KillBefore, KillAfter][..]),
                 (DependencyFault::LostResponse, &[LoseResponse]),
-                (DependencyFault::Outage, &[BriefOutage, KillDuringOutage, TerminateDuringOutage, LongOutage]),
+                (
+                    DependencyFault::Outage,
+                    &[BriefOutage, KillDuringOutage, TerminateDuringOutage, LongOutage],
+                ),
             ] {
                 let rounds = profile.rounds(fault, has_tail);
                 prop_assert!(rounds.is_sorted_by_key(|round| round.input));
@@ -369,17 +390,25 @@ mod tests {
                     let last = MAX_STEPS.min(*steps);
                     let played = |action, input| -> Vec<u64> {
                         let is_meant = |round: &&StepRound| {
-                            (round.dependency.0, round.action, round.input) == (index, action, input)
+                            (round.dependency.0, round.action, round.input)
+                                == (index, action, input)
                         };
                         rounds.iter().filter(is_meant).map(|round| round.step).collect()
                     };
                     for &action in actions {
-                        let first = if matches!(action, KillDuringOutage | TerminateDuringOutage | LongOutage) { last } else { 1 };
+                        let is_only_at_last_step =
+                            matches!(action, KillDuringOutage | TerminateDuringOutage | LongOutage);
+                        let first = if is_only_at_last_step { last } else { 1 };
                         let with_lines = Vec::from_iter(first..=last);
-                        let in_bursts = if matches!(action, LoseResponse | BriefOutage) { vec![1, last + 1] } else { vec![] };
-                        prop_assert_eq!(&played(action, RoundInput::Line), &with_lines, "{:?}", action);
-                        prop_assert_eq!(played(action, RoundInput::Tail), if has_tail { with_lines } else { vec![] });
-                        prop_assert_eq!(played(action, RoundInput::Burst), in_bursts, "{:?}", action);
+                        let has_bursts = matches!(action, LoseResponse | BriefOutage);
+                        let in_bursts = if has_bursts { vec![1, last + 1] } else { vec![] };
+
+                        let at_lines = played(action, RoundInput::Line);
+                        prop_assert_eq!(&at_lines, &with_lines, "{:?}", action);
+                        let in_tail = if has_tail { with_lines } else { vec![] };
+                        prop_assert_eq!(played(action, RoundInput::Tail), in_tail);
+                        let at_bursts = played(action, RoundInput::Burst);
+                        prop_assert_eq!(at_bursts, in_bursts, "{:?}", action);
                     }
                 }
             }
@@ -392,7 +421,8 @@ mod tests {
         ) {
             let fails = |trial: &Range<usize>| trial.clone().any(|round| is_harmful[round - first]);
             let (culprit, runs) = bisect(first..first + is_harmful.len(), fails);
-            prop_assert_eq!(culprit, is_harmful.iter().position(|is| *is).map(|index| first + index));
+            let expected = is_harmful.iter().position(|is| *is).map(|index| first + index);
+            prop_assert_eq!(culprit, expected);
             prop_assert!(runs <= is_harmful.len().ilog2() + 2);
         }
     }

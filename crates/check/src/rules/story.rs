@@ -79,15 +79,18 @@ impl RunHistory {
     pub(crate) fn story(&self, line: LineIndex, result: &str) -> Option<Story> {
         let place = self.places.get(&line)?;
         let reads = self.reads.get(&place.partition)?;
+
         let deliveries =
             reads.deliveries.iter().filter(|(_, offsets)| offsets.contains(&place.offset));
         let delivered_at: Vec<u64> = deliveries.map(|(at, _)| *at).collect();
         let first = delivered_at.first().copied();
         let last = delivered_at.last().copied();
+
         // A commit before the last delivery has not lasted. It may have been a part of a
         // transaction that was aborted.
         let commit =
             reads.commits.iter().find(|(at, offset)| *offset > place.offset && Some(*at) >= last);
+
         // The story ends with the last process that has seen the record, because that process could
         // still have written its result.
         let until = match (last, commit) {
@@ -95,14 +98,14 @@ impl RunHistory {
             (None, Some((at, _))) => *at,
             (None, None) => u64::MAX,
         };
+
         let mut events = Vec::new();
         for (index, at) in delivered_at.iter().enumerate() {
-            events.push((
-                *at,
-                if index == 0 { StoryEvent::Delivered } else { StoryEvent::DeliveredAgain },
-            ));
+            let event = if index == 0 { StoryEvent::Delivered } else { StoryEvent::DeliveredAgain };
+            events.push((*at, event));
         }
         events.extend(commit.map(|(at, offset)| (*at, StoryEvent::Committed(*offset))));
+
         for fault in self.faults.iter().filter(|fault| fault.from_ms <= until) {
             // A downtime lasts until the next process is seen at work, which is a moment after its
             // first delivery.
@@ -113,16 +116,8 @@ impl RunHistory {
             }
         }
         events.sort_by_key(|(at, _)| *at);
-        if events.len() > 2 * KEPT_EVENTS + 1 {
-            let middle = KEPT_EVENTS..events.len() - KEPT_EVENTS;
-            let commit = events[middle.clone()]
-                .iter()
-                .find(|(_, event)| matches!(event, StoryEvent::Committed(_)))
-                .cloned();
-            let omitted = StoryEvent::Omitted(middle.len() - usize::from(commit.is_some()));
-            let omitted = (events[middle.start].0, omitted);
-            events.splice(middle, [omitted].into_iter().chain(commit));
-        }
+        omit_middle(&mut events);
+
         let first_end = first.and_then(|at| self.end_after(at));
         Some(Story {
             result: result.to_owned(),
@@ -137,7 +132,8 @@ impl RunHistory {
     /// Whether any record was delivered twice.
     pub(crate) fn has_redelivery(&self) -> bool {
         let goes_back = |reads: &ReadHistory| {
-            reads.deliveries.windows(2).any(|pair| pair[1].1.start < pair[0].1.end)
+            let mut consecutive = reads.deliveries.iter().zip(reads.deliveries.iter().skip(1));
+            consecutive.any(|((_, earlier), (_, later))| later.start < earlier.end)
         };
         self.reads.values().any(goes_back)
     }
@@ -149,6 +145,23 @@ impl RunHistory {
     fn end_after(&self, at: u64) -> Option<&FaultEvent> {
         self.faults.iter().find(|fault| fault.end.is_some() && fault.from_ms >= at)
     }
+}
+
+/// Shortens a long story to [`KEPT_EVENTS`] at each of its ends, and its commit.
+fn omit_middle(events: &mut Vec<(u64, StoryEvent)>) {
+    if events.len() <= 2 * KEPT_EVENTS + 1 {
+        return;
+    }
+
+    let middle = KEPT_EVENTS..events.len() - KEPT_EVENTS;
+    let commit = events[middle.clone()]
+        .iter()
+        .find(|(_, event)| matches!(event, StoryEvent::Committed(_)))
+        .cloned();
+
+    let (omitted_at, _) = events[middle.start];
+    let omitted = StoryEvent::Omitted(middle.len() - usize::from(commit.is_some()));
+    events.splice(middle, [(omitted_at, omitted)].into_iter().chain(commit));
 }
 
 /// Returns the story that leaves the least doubt: that of a record which was delivered only once,
@@ -172,6 +185,7 @@ pub(super) fn records_by_stop(stories: &[Story]) -> BTreeMap<usize, u64> {
             }
         }
     }
+
     if records.values().sum::<u64>() > 2 * stories.len() as u64 {
         records.clear();
     }

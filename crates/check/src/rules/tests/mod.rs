@@ -22,7 +22,7 @@ use super::plan::{Profile, Setting, SlowInput, Tail, Usage};
 use super::reference::{CompareOptions, Reference};
 use super::result::{OutputRecord, RunResult, StreamsApplications};
 use super::steps::StepProfile;
-use super::verdict::{Guarantee, RunFacts, judge};
+use super::verdict::{EndedWait, Guarantee, RunFacts, judge};
 use crate::args::CompareMode;
 use crate::args::fault::{DependencyFault, Fault};
 
@@ -314,13 +314,16 @@ proptest! {
 fn check_19_hang_fails_only_if_it_is_proven() {
     let restarted = |ending, fault| RunFacts {
         fault: Some(fault),
-        before_restart: Some((ending, Sample::default())),
+        before_restart: Some(EndedWait { ending, last: Sample::default() }),
         ..finished()
     };
     let behind =
         RunFacts { last: Sample { commits: Commits::Behind(1), ..finished().last }, ..finished() };
     let all = "a=1 b=2 c=3";
-    let before_restart = Some((Ending::TimedOut, Sample { missing: Some(0), ..behind.last }));
+    let before_restart = Some(EndedWait {
+        ending: Ending::TimedOut,
+        last: Sample { missing: Some(0), ..behind.last },
+    });
     for (case, run, actual, expected) in [
         ("cured after the timeout", restarted(Ending::TimedOut, Fault::Deploy), all, Failed),
         ("cured after a short wait", restarted(Ending::Quiet, Fault::Deploy), all, Undecided),
@@ -419,7 +422,10 @@ fn check_44_changelog_is_internal_only_in_kafka_streams_and_with_the_prefix_of_i
 #[test]
 fn check_32_program_may_wait_or_write_dead_letters_but_not_hang_after_a_fault_at_a_dependency() {
     let down = RunFacts { fault: Some(Fault::Dependency(DependencyFault::Outage)), ..finished() };
-    let stopped = Some((Ending::TimedOut, Sample { missing: Some(1), ..Sample::default() }));
+    let stopped = Some(EndedWait {
+        ending: Ending::TimedOut,
+        last: Sample { missing: Some(1), ..Sample::default() },
+    });
     let behind = |lines, is_fetched| RunFacts {
         last: Sample { commits: Commits::Behind(lines), is_fetched, ..down.last },
         before_restart: stopped,

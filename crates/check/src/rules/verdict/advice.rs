@@ -53,6 +53,7 @@ fn cause_of_repetition(run: &RunFacts, part: &SourceDifference) -> Option<Advice
         let has_lost_response = run.fault == Some(Fault::Dependency(DependencyFault::LostResponse));
         return has_lost_response.then_some(Advice::RetryNotIdempotent);
     }
+
     let is_between_commits = matches!(
         run.fault,
         Some(Fault::Crash(CrashPoint::BeforeCommit | CrashPoint::AfterTransaction))
@@ -79,6 +80,7 @@ fn cause_of_loss(run: &RunFacts, story: Option<&Story>) -> Option<Advice> {
         let has_exited = run.history.process_ends().any(|end| end == ProcessEnd::Exit);
         return if has_exited { None } else { mishandling_of(fault, run) };
     };
+
     let stops_with_sigterm =
         matches!(fault, Fault::Deploy | Fault::RefusedWrites | Fault::StalledReads);
     let is_cut_off = match story.deliveries.last()? {
@@ -89,14 +91,19 @@ fn cause_of_loss(run: &RunFacts, story: Option<&Story>) -> Option<Advice> {
         None => false,
     };
     let is_redelivered = story.deliveries.len() > 1;
-    if (story.is_redelivered_after_restart && !stops_with_sigterm)
-        || (is_redelivered && fault == Fault::SessionExpires)
-    {
+    let was_skipped = (story.is_redelivered_after_restart && !stops_with_sigterm)
+        || (is_redelivered && fault == Fault::SessionExpires);
+
+    if was_skipped {
         Some(Advice::SkipsRedelivered)
     } else if !is_cut_off {
         // A shutdown can have dropped only a record that the stopped process had.
-        mishandling_of(fault, run)
-            .filter(|_| fault != Fault::Deploy || story.deliveries.iter().any(Option::is_some))
+        let has_reached_stopped_process = story.deliveries.iter().any(Option::is_some);
+        if fault == Fault::Deploy && !has_reached_stopped_process {
+            None
+        } else {
+            mishandling_of(fault, run)
+        }
     } else if is_redelivered {
         None
     } else if story.is_committed {
@@ -117,6 +124,7 @@ fn mishandling_of(fault: Fault, run: &RunFacts) -> Option<Advice> {
         }
         _ => matches!(fault, Fault::RefusedWrites | Fault::StalledWrites),
     };
+
     match fault {
         Fault::Deploy => Some(Advice::DropsAtShutdown),
         OUTAGE => Some(Advice::IgnoresDependencyError),

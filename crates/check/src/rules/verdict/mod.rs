@@ -73,9 +73,8 @@ pub(crate) struct RunFacts {
     pub(crate) ending: Ending,
     /// The state at the end of the run.
     pub(crate) last: Sample,
-    /// If the program had to be restarted because it left work undone: how the wait before that had
-    /// ended, and in which state.
-    pub(crate) before_restart: Option<(Ending, Sample)>,
+    /// If the program had to be restarted because it left work undone: the wait before that.
+    pub(crate) before_restart: Option<EndedWait>,
     /// Whether the program has exited by itself during the last wait.
     pub(crate) keeps_exiting: bool,
     pub(crate) usage: Usage,
@@ -84,6 +83,13 @@ pub(crate) struct RunFacts {
     /// Whether the program has tried to commit a transaction after the check had aborted it.
     pub(crate) resumes_transactions: bool,
     pub(crate) history: RunHistory,
+}
+
+/// How a wait for the result has ended, and in which state.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct EndedWait {
+    pub(crate) ending: Ending,
+    pub(crate) last: Sample,
 }
 
 /// Adds what the brokers know. A loss that they have seen explains the difference better than our
@@ -97,6 +103,7 @@ pub(crate) fn judge_findings(
         // The brokers do not know how to skip a fault.
         judgement.advice.retain(|advice| *advice == Advice::ResetsToLatest);
     }
+
     for finding in findings.iter().filter(|finding| finding.kind != FindingKind::NotTested) {
         let verdict = if guarantee.is_broken_by(finding) {
             CheckVerdict::Failed
@@ -104,6 +111,7 @@ pub(crate) fn judge_findings(
             CheckVerdict::Passed
         };
         judgement.add(verdict, Fact::SeenByBrokers(finding.summary.clone()));
+
         let (guess, cause) = if finding.is_guess {
             (finding.cause.clone(), None)
         } else {
@@ -111,6 +119,7 @@ pub(crate) fn judge_findings(
         };
         judgement.facts.extend(cause.map(Fact::SeenByBrokers));
         let sentences: Vec<_> = guess.into_iter().chain(finding.advice.clone()).collect();
+
         // Under a failure, advice on a harmless finding would be mistaken for the cure.
         if verdict == judgement.verdict && !sentences.is_empty() {
             judgement.advise(Advice::OfBrokers(sentences));
@@ -127,7 +136,9 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
 
         // Stopping explains only the missing results of input that the program has not committed.
         let lost = lost_stories(run, difference).find(|story| story.is_committed);
-        if let Some(story) = lost.filter(|_| guarantee.missing(difference) > 0) {
+        if let Some(story) = lost
+            && guarantee.missing(difference) > 0
+        {
             judgement.add(CheckVerdict::Undecided, Fact::LacksCommittedResult);
             judgement.facts.push(Fact::Story(Box::new(story)));
         }
@@ -137,6 +148,7 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
     judge_difference(run, difference, guarantee, &mut judgement);
     let is_complete = guarantee.missing(difference) == 0;
     judge_progress(run, is_complete, &mut judgement);
+
     if expiry == Some(ExpiryResponse::Skipped) {
         // A record that the program has never received cannot be waiting in one of its batches.
         if lost_stories(run, difference).any(|story| story.deliveries.is_empty()) {
@@ -152,31 +164,15 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         judgement.advise(Advice::DependsOnExpiredRecords);
     }
 
-    let has_run_out_of_time = match run.last.commits {
-        Commits::AtEnd => is_complete && run.before_restart.is_some(),
-        _ => run.before_restart.is_some() || !run.ending.is_early(),
-    };
-    if judgement.verdict == CheckVerdict::Failed && has_run_out_of_time && run.had_unplanned_outage
-    {
-        judgement.facts.push(Fact::UnplannedOutage);
-        judgement.verdict = CheckVerdict::Undecided;
-        judgement.advice = vec![Advice::Overloaded];
-    }
-    // A sink like Flink's stores its open transaction in a checkpoint, and commits it after a
-    // restart. In production, that transaction would still be open then, so the check itself may
-    // have caused this loss.
-    if judgement.verdict == CheckVerdict::Failed && !is_complete && run.resumes_transactions {
-        judgement.facts.push(Fact::ResumedTransaction);
-        judgement.verdict = CheckVerdict::Undecided;
-        judgement.advice = Vec::new();
-    }
     if judgement.verdict == CheckVerdict::Failed
-        && let Some(doubt) = doubt_after_dependency_fault(run, difference)
+        && let Some(doubt) = doubt_about_failure(run, difference, is_complete)
     {
-        judgement.facts.push(doubt);
         judgement.verdict = CheckVerdict::Undecided;
-        judgement.advice = Vec::new();
+        judgement.advice =
+            if doubt == Fact::UnplannedOutage { vec![Advice::Overloaded] } else { Vec::new() };
+        judgement.facts.push(doubt);
     }
+
     // Dead letters show that the work has failed after all.
     if run.has_worked_while_broken
         && judgement.verdict == CheckVerdict::Passed
@@ -184,6 +180,7 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
     {
         judgement.add(CheckVerdict::Undecided, Fact::BreakHadNoEffect);
     }
+
     if !run.held_topics.is_empty() {
         judgement.facts.push(Fact::HeldFetches(run.held_topics.clone()));
     } else if run.fault == Some(Fault::StalledReads) && run.not_played.is_none() {
@@ -196,6 +193,26 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         }
     }
     judgement
+}
+
+/// Returns why a run that has failed may still be that of a sound program.
+fn doubt_about_failure(run: &RunFacts, difference: &Difference, is_complete: bool) -> Option<Fact> {
+    let has_run_out_of_time = match run.last.commits {
+        Commits::AtEnd => is_complete && run.before_restart.is_some(),
+        _ => run.before_restart.is_some() || !run.ending.is_early(),
+    };
+    if has_run_out_of_time && run.had_unplanned_outage {
+        return Some(Fact::UnplannedOutage);
+    }
+
+    // A sink like Flink's stores its open transaction in a checkpoint, and commits it after a
+    // restart. In production, that transaction would still be open then, so the check itself may
+    // have caused this loss.
+    if !is_complete && run.resumes_transactions {
+        return Some(Fact::ResumedTransaction);
+    }
+
+    doubt_after_dependency_fault(run, difference)
 }
 
 /// Whether the program has committed a record that has survived `records-expire`, and whose result
@@ -240,11 +257,13 @@ fn doubt_after_dependency_fault(run: &RunFacts, difference: &Difference) -> Opti
         Source::Topic(..) => part.unexpected.total() > part.missing.total(),
         _ => part.unexpected.total() + part.duplicates.total() > part.missing.total(),
     };
+
     if !run.fault.is_some_and(Fault::is_at_dependency)
         || difference.sources.iter().any(has_too_much)
     {
         return None;
     }
+
     if !run.last.is_fetched || (is_incomplete && is_missing_uncommitted(run, difference)) {
         return Some(Fact::MayWaitForLease);
     }
@@ -260,6 +279,7 @@ pub(crate) fn has_unplanned_outage(timeline: &Timeline) -> bool {
         let mut faults = timeline.faults.iter().filter(|fault| !fault.brokers.is_empty());
         faults.any(|fault| fault.from_ms <= at && fault.to_ms.is_none_or(|to| at <= to + DELAY_MS))
     };
+
     timeline.leaders.iter().any(|change| change.leader < 0 && !is_planned(change.at_ms))
 }
 
@@ -273,75 +293,28 @@ fn judge_difference(
 
     let letter_topics =
         if difference.missing() > 0 { difference.dead_letter_topics() } else { Vec::new() };
-    let mut if_missing = Failed;
-    if guarantee.missing(difference) == 0 {
-        if_missing = Passed;
-    } else if guarantee.letter_coverage(difference) == LetterCoverage::Unknown {
-        if_missing = Undecided;
-        judgement.advice.push(Advice::MakeDeadLettersTraceable);
-    } else if let Some(topic) =
-        letter_topics.iter().find(|topic| !guarantee.is_for_dead_letters(topic))
-    {
-        if_missing = Undecided;
-        judgement.advice.push(Advice::NameDeadLetterTopic((*topic).to_owned()));
-    } else if may_be_buffered(run, difference) {
-        if_missing = Undecided;
-        judgement.advice.push(Advice::FlushIncompleteBatch);
-    }
+    let if_missing = judge_missing(run, difference, guarantee, &letter_topics, judgement);
+
     for part in difference.sources.iter().filter(|part| !part.is_empty()) {
         if part.is_regrouped {
             judgement.add(Undecided, Fact::Regrouped(part.source.clone()));
             continue;
         }
-        let is_additional_id =
-            part.source.is_ids() && part.expected > 0 && !guarantee.is_exactly_once;
-        let (allows_duplicates, allows_others) = match &part.source {
-            // A topic that only a fault makes the program write, such as one for retries, is no
-            // part of its result.
-            Source::Topic(name, _) => (
-                !guarantee.is_exactly_once,
-                part.expected == 0
-                    || is_additional_id
-                    || guarantee.is_for_dead_letters(name)
-                    || letter_topics.contains(&name.as_str()),
-            ),
-            Source::ObservedIds => (!guarantee.is_exactly_once, is_additional_id),
-            Source::Observed | Source::Accepted => (false, false),
+
+        let allowance = Allowance::of(part, guarantee, &letter_topics);
+        let verdict = if allowance.is_exceeded_by(part) {
+            Failed
+        } else if part.missing.is_empty() {
+            Passed
+        } else if part.may_be_superseded && if_missing == Failed {
+            judgement.advice.push(Advice::ChooseLatestOrRecords);
+            Undecided
+        } else {
+            if_missing
         };
-        let has_too_much = (!allows_duplicates && !part.duplicates.is_empty())
-            || (!allows_others && !part.unexpected.is_empty());
-        let verdict = match (has_too_much, part.missing.is_empty()) {
-            (true, _) => Failed,
-            (false, false) if part.may_be_superseded && if_missing == Failed => {
-                judgement.advice.push(Advice::ChooseLatestOrRecords);
-                Undecided
-            }
-            (false, false) => if_missing,
-            (false, true) => Passed,
-        };
-        let mut shown = part.clone();
-        let allowed_duplicates =
-            if allows_duplicates { std::mem::take(&mut shown.duplicates).total() } else { 0 };
-        let diverted =
-            if allows_others { std::mem::take(&mut shown.unexpected).total() } else { 0 };
-        if allows_others {
-            shown.altered.clear();
-        }
-        for fact in shown.facts() {
-            judgement.add(verdict, fact);
-        }
-        if allowed_duplicates > 0 {
-            judgement.add(Passed, Fact::AllowedDuplicates(part.source.clone(), allowed_duplicates));
-        }
-        if diverted > 0 && is_additional_id {
-            judgement.add(Passed, Fact::AdditionalIds(part.source.clone(), diverted));
-        } else if diverted > 0 {
-            judgement.add(Passed, Fact::Diverted(part.source.clone(), diverted));
-        }
-        if verdict == Failed {
-            explain_failure(run, &shown, judgement);
-        }
+        report_difference(run, part, allowance, verdict, judgement);
     }
+
     for part in &difference.sources {
         // Beside ids that are lost, this would only distract.
         if let Some(stricter) = &part.beyond_ids
@@ -354,11 +327,119 @@ fn judge_difference(
             judgement.advise(Advice::DropIdFieldOrIgnore);
         }
     }
-    difference
-        .sources
-        .iter()
-        .filter_map(|part| part.id_field_advice.clone())
-        .for_each(|advice| judgement.advise(advice));
+
+    for advice in difference.sources.iter().filter_map(|part| part.id_field_advice.clone()) {
+        judgement.advise(advice);
+    }
+}
+
+/// Returns the verdict on a source that lacks something. If that is undecided, it adds the advice
+/// that would decide it.
+///
+/// `letter_topics` are the topics that may hold the dead letters of what is missing.
+fn judge_missing(
+    run: &RunFacts,
+    difference: &Difference,
+    guarantee: &Guarantee,
+    letter_topics: &[&str],
+    judgement: &mut Judgement,
+) -> CheckVerdict {
+    if guarantee.missing(difference) == 0 {
+        return CheckVerdict::Passed;
+    }
+
+    let unnamed_topic = letter_topics.iter().find(|topic| !guarantee.is_for_dead_letters(topic));
+    let advice = if guarantee.letter_coverage(difference) == LetterCoverage::Unknown {
+        Advice::MakeDeadLettersTraceable
+    } else if let Some(topic) = unnamed_topic {
+        Advice::NameDeadLetterTopic((*topic).to_owned())
+    } else if may_be_buffered(run, difference) {
+        Advice::FlushIncompleteBatch
+    } else {
+        return CheckVerdict::Failed;
+    };
+
+    judgement.advice.push(advice);
+    CheckVerdict::Undecided
+}
+
+/// What a source may have in addition to the expected items.
+#[derive(Clone, Copy)]
+struct Allowance {
+    allows_duplicates: bool,
+    allows_unexpected: bool,
+    /// Whether unexpected items are further ids of `--id-field`, instead of retries or dead
+    /// letters.
+    allows_additional_ids: bool,
+}
+
+impl Allowance {
+    fn of(part: &SourceDifference, guarantee: &Guarantee, letter_topics: &[&str]) -> Self {
+        let is_at_least_once = !guarantee.is_exactly_once;
+        let allows_duplicates = match part.source {
+            Source::Topic(..) | Source::ObservedIds => is_at_least_once,
+            Source::Observed | Source::Accepted => false,
+        };
+
+        let allows_additional_ids = part.source.is_ids() && part.expected > 0 && is_at_least_once;
+        let allows_unexpected = match &part.source {
+            // A topic that only a fault makes the program write, such as one for retries, is no
+            // part of its result.
+            Source::Topic(name, _) => {
+                part.expected == 0
+                    || allows_additional_ids
+                    || guarantee.is_for_dead_letters(name)
+                    || letter_topics.contains(&name.as_str())
+            }
+            Source::ObservedIds => allows_additional_ids,
+            Source::Observed | Source::Accepted => false,
+        };
+
+        Self { allows_duplicates, allows_unexpected, allows_additional_ids }
+    }
+
+    fn is_exceeded_by(self, part: &SourceDifference) -> bool {
+        (!self.allows_duplicates && !part.duplicates.is_empty())
+            || (!self.allows_unexpected && !part.unexpected.is_empty())
+    }
+}
+
+/// Adds the facts of one source with their verdict. What is allowed is only counted.
+fn report_difference(
+    run: &RunFacts,
+    part: &SourceDifference,
+    allowance: Allowance,
+    verdict: CheckVerdict,
+    judgement: &mut Judgement,
+) {
+    use CheckVerdict::{Failed, Passed};
+
+    let mut shown = part.clone();
+    let mut allowed_duplicates = 0;
+    let mut diverted = 0;
+    if allowance.allows_duplicates {
+        allowed_duplicates = std::mem::take(&mut shown.duplicates).total();
+    }
+    if allowance.allows_unexpected {
+        diverted = std::mem::take(&mut shown.unexpected).total();
+        shown.altered.clear();
+    }
+
+    for fact in shown.facts() {
+        judgement.add(verdict, fact);
+    }
+    if allowed_duplicates > 0 {
+        judgement.add(Passed, Fact::AllowedDuplicates(part.source.clone(), allowed_duplicates));
+    }
+    if diverted > 0 && allowance.allows_additional_ids {
+        judgement.add(Passed, Fact::AdditionalIds(part.source.clone(), diverted));
+    } else if diverted > 0 {
+        judgement.add(Passed, Fact::Diverted(part.source.clone(), diverted));
+    }
+
+    if verdict == Failed {
+        explain_failure(run, &shown, judgement);
+    }
 }
 
 /// Tells the story of a missing record, and names the cause if the facts point to one.
@@ -368,6 +449,7 @@ fn explain_failure(run: &RunFacts, part: &SourceDifference, judgement: &mut Judg
     if !has_finished {
         return;
     }
+
     let stories: Vec<Story> =
         part.origins.iter().filter_map(|(line, text)| run.history.story(*line, text)).collect();
     let story = clearest(&stories);
@@ -380,6 +462,7 @@ fn explain_failure(run: &RunFacts, part: &SourceDifference, judgement: &mut Judg
             judgement.facts.push(Fact::MissingByStop(by_stop));
         }
     }
+
     if judgement.advice.is_empty() {
         judgement.advice.extend(likely_cause(run, part, story));
     }
@@ -429,12 +512,14 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
         }
         // Only commits were outstanding. If a restart does not bring them either, the program
         // commits only after a number of records.
-        Some((_, Sample { missing: Some(0), is_fetched: true, .. })) => match run.last.commits {
-            Commits::AtEnd => (Undecided, Fact::CommittedAfterRestart),
-            _ => return,
-        },
-        Some((ending, _)) if ending.is_early() => (Undecided, Fact::CompletedAfterShortWait),
-        Some((_, Sample { missing, .. })) => {
+        Some(EndedWait { last, .. }) if last.missing == Some(0) && last.is_fetched => {
+            match run.last.commits {
+                Commits::AtEnd => (Undecided, Fact::CommittedAfterRestart),
+                _ => return,
+            }
+        }
+        Some(wait) if wait.ending.is_early() => (Undecided, Fact::CompletedAfterShortWait),
+        Some(wait) => {
             if let Some(fault @ Fault::Cluster(Scenario::Outage | Scenario::DeadHost)) = run.fault
                 && run.usage.has_transactions
             {
@@ -442,9 +527,10 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
             } else if run.fault.is_some_and(Fault::is_at_dependency) {
                 judgement.advice.push(Advice::NeverReconnects);
             }
-            (Failed, Fact::Hung { missing: missing.unwrap_or(0) })
+            (Failed, Fact::Hung { missing: wait.last.missing.unwrap_or(0) })
         }
     };
+
     judgement.shows_output = verdict != Passed || run.keeps_exiting;
     judgement.add(verdict, fact);
 }
