@@ -28,8 +28,10 @@ impl ControlClient {
             lines: BufReader::new(port.connect().await?).lines(),
             schema_registry_url: None,
         };
+
         let hello = Value::from(client.read_line().await?);
         client.schema_registry_url = hello["schema_registry_url"].as_str().map(str::to_owned);
+
         let version = &hello["protocol"];
         if *version != PROTOCOL_VERSION {
             let reason = format!(
@@ -38,6 +40,7 @@ impl ControlClient {
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }
+
         Ok(client)
     }
 

@@ -342,20 +342,22 @@ impl Command {
             return Err(r#"the field `command` must have the name of a command, such as "status""#
                 .to_owned());
         };
+
         let nested = Value::Object(Map::from_iter([(name, fields.into())]));
         let mut track = serde_path_to_error::Track::new();
-        Self::deserialize(serde_path_to_error::Deserializer::new(nested, &mut track)).map_err(
-            |error| {
-                let path = track.path();
-                let text = error.to_string();
-                if path.iter().next().is_some() {
-                    return format!("{path}: {text}");
-                }
-                // Without a path, the name of the command is wrong. Only serde's text lists the
-                // valid names, and it calls them variants.
-                text.replacen("variant", "command", 1)
-            },
-        )
+        let deserializer = serde_path_to_error::Deserializer::new(nested, &mut track);
+        let text = match Self::deserialize(deserializer) {
+            Ok(command) => return Ok(command),
+            Err(error) => error.to_string(),
+        };
+
+        let path = track.path();
+        if path.iter().next().is_some() {
+            return Err(format!("{path}: {text}"));
+        }
+        // Without a path, the name of the command is wrong. Only serde's text lists the valid
+        // names, and it calls them variants.
+        Err(text.replacen("variant", "command", 1))
     }
 
     /// Whether the command starts a fault, which gets a handle.
@@ -427,6 +429,8 @@ impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let nested = Self::serialize(self, serde_json::value::Serializer)
             .map_err(serde::ser::Error::custom)?;
+
+        // Turns `{"kill":{"broker":2}}` into `{"command":"kill","broker":2}`.
         let flat = nested.as_object().into_iter().flatten().flat_map(|(name, fields)| {
             let own = fields
                 .as_object()

@@ -60,10 +60,13 @@ impl ControlPort {
         let path = file_of(dir)?;
         // An existing file would keep its permissions, and a link would lead elsewhere.
         let _ = fs::remove_file(&path);
+
         let mut options = fs::File::options();
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let mut file = options.write(true).create_new(true).open(&path)?;
+
+        // The guard comes before the write, so that a file that cannot be written is removed.
         let published = PortFile(path);
         file.write_all(&serde_json::to_vec(self)?)?;
         Ok(published)

@@ -43,10 +43,12 @@ impl ControlRequest {
             }
             Err(error) => return Err(no_id(format!("the line is not JSON: {error}"))),
         };
+
         let id = fields.remove("id").unwrap_or_default();
         if !(id.is_null() || id.is_number() || id.is_string()) {
             return Err(no_id("`id` must be a number or a string".to_owned()));
         }
+
         match read_command(fields) {
             Ok((command, for_ms)) => Ok(Self { id, command, for_ms }),
             Err(reason) => Err((id, ControlError::invalid(reason))),
@@ -64,14 +66,15 @@ impl ControlRequest {
         let id = rest.and_then(|rest| {
             serde_json::Deserializer::from_slice(rest).into_iter::<Value>().next()?.ok()
         });
+
         let reason = format!(
             "the line is longer than {} MiB: send fewer records at a time",
             MAX_LINE_BYTES >> 20
         );
-        (
-            id.filter(|id| id.is_number() || id.is_string()).unwrap_or_default(),
-            ControlError::invalid(reason),
-        )
+        match id {
+            Some(id) if id.is_number() || id.is_string() => (id, ControlError::invalid(reason)),
+            _ => (Value::Null, ControlError::invalid(reason)),
+        }
     }
 }
 
@@ -90,7 +93,9 @@ mod tests {
     fn request_is_read_as_it_is_written() {
         let command = Command::Partition { a: 1, b: 2, one_way: false };
         let request = ControlRequest { id: 7.into(), command, for_ms: Some(50) };
-        let expected = json!({ "id": 7, "command": "partition", "a": 1, "b": 2, "one_way": false, "for_ms": 50 });
+        let expected = json!({
+            "id": 7, "command": "partition", "a": 1, "b": 2, "one_way": false, "for_ms": 50
+        });
         assert_eq!(json!(request), expected);
         assert_eq!(ControlRequest::parse(expected.to_string().as_bytes()), Ok(request));
     }

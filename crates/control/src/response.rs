@@ -97,13 +97,15 @@ impl ControlError {
     /// Creates an error.
     pub fn new(kind: ControlErrorKind, message: impl Into<String>) -> Self {
         let mut message: String = message.into();
+
         let starts = || message.char_indices().map(|(at, _)| at);
-        if let (Some(from), Some(to)) =
-            (starts().nth(MAX_ERROR_CHARS / 2), starts().nth_back(MAX_ERROR_CHARS / 2))
+        if let Some(from) = starts().nth(MAX_ERROR_CHARS / 2)
+            && let Some(to) = starts().nth_back(MAX_ERROR_CHARS / 2)
             && from < to
         {
             message.replace_range(from..to, "…");
         }
+
         Self { kind, message }
     }
 

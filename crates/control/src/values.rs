@@ -8,10 +8,14 @@ use milena_protocol::{ApiKey, ErrorCode};
 /// # Errors
 /// The text has another form.
 pub fn parse_millis(text: &str) -> Result<u64, String> {
-    let (number, factor) = match text.strip_suffix("ms") {
-        Some(number) => (number, 1),
-        None => text.strip_suffix('s').map_or((text, 1), |number| (number, 1000)),
+    let (number, factor) = if let Some(number) = text.strip_suffix("ms") {
+        (number, 1)
+    } else if let Some(number) = text.strip_suffix('s') {
+        (number, 1000)
+    } else {
+        (text, 1)
     };
+
     let millis = number.parse().ok().and_then(|number: u64| number.checked_mul(factor));
     millis.ok_or_else(|| {
         "expected milliseconds, or a number with a unit, such as 200ms or 2s".to_owned()
