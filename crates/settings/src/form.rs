@@ -89,14 +89,16 @@ impl Number {
 
     fn parse_number(&self, text: &str) -> Option<i128> {
         let number = text.parse().ok()?;
-        ((self.min..=self.max).contains(&number) || (self.can_be_unlimited && number == -1))
-            .then_some(number)
+        let is_in_range = (self.min..=self.max).contains(&number);
+        let is_unlimited = self.can_be_unlimited && number == -1;
+        if is_in_range || is_unlimited { Some(number) } else { None }
     }
 
     fn describe_range(&self, unit: &str, max_of_type: i128) -> String {
         let min = self.min;
         let max = self.max.min(max_of_type);
         let unlimited = if self.can_be_unlimited { ", or -1 for no limit" } else { "" };
+
         if max >= i64::MAX.into() {
             format!("a whole number{unit}, {min} or more{unlimited}")
         } else {
@@ -285,13 +287,15 @@ impl<T, F: ValueForm<T>> ValueForm<Option<T>> for Optional<F> {
     }
 
     fn parse(&self, text: &str) -> Option<Option<T>> {
-        if self.1.contains(&text) { Some(None) } else { Some(Some(self.0.parse(text)?)) }
+        let Self(form, none_texts) = self;
+        if none_texts.contains(&text) { Some(None) } else { Some(Some(form.parse(text)?)) }
     }
 
     fn format(&self, value: &Option<T>) -> String {
+        let Self(form, none_texts) = self;
         match value {
-            Some(value) => self.0.format(value),
-            None => self.1.first().copied().unwrap_or_default().to_owned(),
+            Some(value) => form.format(value),
+            None => none_texts.first().copied().unwrap_or_default().to_owned(),
         }
     }
 
@@ -308,23 +312,31 @@ pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
 /// Parses the durations of ISO 8601 that Java's `Duration` accepts, except negative ones.
 pub fn iso_duration(text: &str) -> Option<Duration> {
     let text = text.to_ascii_uppercase();
-    let units =
-        text.strip_prefix('P').filter(|units| !units.is_empty() && !units.ends_with('T'))?;
+    let units = text.strip_prefix('P')?;
+    if units.is_empty() || units.ends_with('T') {
+        return None;
+    }
     let (date, time) = units.split_once('T').unwrap_or((units, ""));
+
     let mut seconds = 0.0;
     for (mut rest, units) in
         [(date, &[('D', 86_400.0)][..]), (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)])]
     {
         for (unit, length) in units {
             let Some((number, after)) = rest.split_once(*unit) else { continue };
-            let is_plain = number.chars().all(|c| c.is_ascii_digit() || (c, *unit) == ('.', 'S'));
-            seconds += number.parse::<f64>().ok().filter(|_| is_plain)? * length;
+            // Only seconds can have a fraction.
+            let is_plain = number.chars().all(|c| c.is_ascii_digit() || (c == '.' && *unit == 'S'));
+            if !is_plain {
+                return None;
+            }
+            seconds += number.parse::<f64>().ok()? * length;
             rest = after;
         }
         if !rest.is_empty() {
             return None;
         }
     }
+
     Duration::try_from_secs_f64(seconds).ok()
 }
 

@@ -20,6 +20,7 @@ pub fn printable_value(value: &str) -> &str {
     let is_small_number =
         digits.len() <= DIGITS_MAX && digits.bytes().all(|byte| byte.is_ascii_digit());
     let is_boolean = value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false");
+
     if value.chars().count() <= SHORT_TEXT_MAX || is_small_number || is_boolean {
         value
     } else {
@@ -39,6 +40,7 @@ pub fn printable_name(name: &str) -> &str {
     });
     let is_variable = name.contains('_')
         && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
+
     if is_dotted || is_variable { name } else { printable_value(name) }
 }
 

@@ -34,7 +34,10 @@ pub fn parse(text: &str) -> Result<Vec<(String, String)>, MalformedEscape> {
     let mut properties = Vec::new();
     for (line, setting) in logical_lines(text) {
         let (key, value) = split(&setting);
-        properties.push(unescape(key).zip(unescape(value)).ok_or(MalformedEscape { line })?);
+        let (Some(key), Some(value)) = (unescape(key), unescape(value)) else {
+            return Err(MalformedEscape { line });
+        };
+        properties.push((key, value));
     }
     Ok(properties)
 }
@@ -47,10 +50,12 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let mut first_number = 0;
     let mut rest = text;
     let mut number = 0;
+
     while !rest.is_empty() {
         let (line, after) = rest.split_once(['\r', '\n']).unwrap_or((rest, ""));
         rest = rest[line.len()..].strip_prefix("\r\n").unwrap_or(after);
         number += 1;
+
         let line = line.trim_start_matches(BLANKS);
         if setting.is_empty() {
             if line.is_empty() || line.starts_with(['#', '!']) {
@@ -58,6 +63,8 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
             }
             first_number = number;
         }
+
+        // An even number of backslashes at the end are only escaped backslashes.
         let backslashes = line.len() - line.trim_end_matches('\\').len();
         let is_continued = backslashes % 2 == 1;
         setting.push_str(&line[..line.len() - usize::from(is_continued)]);
@@ -67,6 +74,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
             settings.push((first_number, mem::take(&mut setting)));
         }
     }
+
     if !setting.is_empty() {
         settings.push((first_number, setting));
     }
@@ -81,6 +89,7 @@ fn split(setting: &str) -> (&str, &str) {
         is_escaped = c == '\\' && !is_escaped;
         ends
     });
+
     let (key, rest) = setting.split_at(end.unwrap_or(setting.len()));
     let rest = rest.trim_start_matches(BLANKS);
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS))
@@ -92,7 +101,8 @@ fn unescape(text: &str) -> Option<String> {
     let mut units = Vec::with_capacity(text.len());
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
-        let c = match (c == '\\').then(|| chars.next()).flatten() {
+        let escaped = if c == '\\' { chars.next() } else { None };
+        let c = match escaped {
             Some('t') => '\t',
             Some('n') => '\n',
             Some('r') => '\r',

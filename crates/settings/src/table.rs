@@ -140,7 +140,10 @@ pub fn describe<T>(field: &T, form: &dyn ValueForm<T>) -> Value {
 /// let mut config = ServerConfig::default();
 /// assert_eq!(config.set_value("max.connections", "7"), Some(Ok(())));
 /// assert_eq!(config.socket.max_connections, 7);
-/// assert_eq!(config.set_value("pause.max.ms", "0"), Some(Err("a whole number of milliseconds, 1 or more".to_owned())));
+/// assert_eq!(
+///     config.set_value("pause.max.ms", "0"),
+///     Some(Err("a whole number of milliseconds, 1 or more".to_owned()))
+/// );
 /// assert_eq!(config.value("broker.id").unwrap().text, "1");
 /// assert_eq!(ServerConfig::row("node.id").unwrap().summary(), "The server's id.");
 /// ```
@@ -150,10 +153,16 @@ macro_rules! settings {
         $(#[$attribute:meta])*
         $visibility:vis struct $config:ident $(: $default_trait:ident)?;
         $(parts { $($(#[$part_doc:meta])* $part_visibility:vis $part:ident: $part_type:ty,)* })?
-        $(fields { $($(#[$plain_doc:meta])* $plain_visibility:vis $plain:ident: $plain_type:ty = $plain_default:expr,)* })?
+        $(fields {
+            $(
+                $(#[$plain_doc:meta])*
+                $plain_visibility:vis $plain:ident: $plain_type:ty = $plain_default:expr,
+            )*
+        })?
         $(
             $(#[doc = $doc:literal])*
-            $name:literal $field:ident: $type:ty = $default:expr, $form:expr $(, $option:ident $(($argument:literal))?)*;
+            $name:literal $field:ident: $type:ty = $default:expr, $form:expr
+            $(, $option:ident $(($argument:literal))?)*;
         )*
         $(paths { $($paths:tt)* })?
     ) => {
@@ -178,18 +187,29 @@ macro_rules! settings {
 
         $crate::settings! {
             @impl $config [$($($part: $part_type,)*)?]
-            { $($($part: Default::default(),)*)? $($($plain: $plain_default,)*)? $($field: $default,)* }
+            {
+                $($($part: Default::default(),)*)?
+                $($($plain: $plain_default,)*)?
+                $($field: $default,)*
+            }
             $($(#[doc = $doc])* $name $field, $form $(, $option $(($argument))?)*;)*
             $($($paths)*)?
         }
     };
+    // The rule above passes its rows and its paths to this one, which treats them alike.
     (
         @impl $config:ident [$($part:ident: $part_type:ty,)*] $defaults:tt
-        $($(#[doc = $doc:literal])* $name:literal $($field:ident).+, $form:expr $(, $option:ident $(($argument:literal))?)*;)*
+        $(
+            $(#[doc = $doc:literal])*
+            $name:literal $($field:ident).+, $form:expr
+            $(, $option:ident $(($argument:literal))?)*;
+        )*
     ) => {
         #[doc(hidden)]
         impl $crate::Settings for $config {
-            const ROWS: &[$crate::Row] = &[$($crate::Row::new($name, concat!($($doc, "\n"),*)) $(.$option($($argument)?))*),*];
+            const ROWS: &[$crate::Row] = &[$(
+                $crate::Row::new($name, concat!($($doc, "\n"),*)) $(.$option($($argument)?))*
+            ),*];
 
             fn rows() -> Vec<&'static $crate::Row> {
                 [Vec::from_iter(Self::ROWS), $(<$part_type as $crate::Settings>::rows()),*].concat()
@@ -202,7 +222,9 @@ macro_rules! settings {
             fn set_value(&mut self, name: &str, text: &str) -> Option<Result<(), String>> {
                 match name {
                     $($name => Some($crate::assign(&mut self.$($field).+, &$form, text)),)*
-                    _ => None $(.or_else(|| $crate::Settings::set_value(&mut self.$part, name, text)))*,
+                    _ => None $(
+                        .or_else(|| $crate::Settings::set_value(&mut self.$part, name, text))
+                    )*,
                 }
             }
 
