@@ -11,6 +11,7 @@ impl Metrics {
             let name = metric.prometheus_name();
             let label = |(name, value): (&str, &str)| Label::new(name.to_owned(), value.to_owned());
             let labels: Vec<Label> = metric.labels.iter().map(label).collect();
+
             if metric.kind == MetricKind::Gauge {
                 describe_gauge!(name.clone(), metric.help);
                 gauge!(name, labels).set(metric.value);

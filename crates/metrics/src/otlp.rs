@@ -71,6 +71,7 @@ pub fn encode(metrics: &Metrics, header: &PayloadHeader) -> Vec<u8> {
             attributes: to_attributes(&metric.labels),
         });
     }
+
     let metrics = by_name.into_iter().map(|(name, metric)| OtlpMetric { name, ..metric }).collect();
     let resource = Some(OtlpResource { attributes: to_attributes(&header.resource) });
     let scopes = vec![ScopeMetrics { metrics }];
@@ -90,14 +91,18 @@ pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadE
     let mut metrics = Metrics::default();
     let mut series = BTreeSet::new();
     let mut bytes = 0;
+
     for ResourceMetrics { resource, scopes } in data.resources {
         let of_resource = add_attributes(labels, &resource.unwrap_or_default().attributes);
         for OtlpMetric { name, gauge, sum } in scopes.into_iter().flat_map(|scope| scope.metrics) {
-            let Some(DataPoints { points, temporality, is_monotonic }) =
-                gauge.or(sum).filter(|_| name.len() <= NAME_BYTES_MAX)
-            else {
+            if name.len() > NAME_BYTES_MAX {
+                continue;
+            }
+            let Some(DataPoints { points, temporality, is_monotonic }) = gauge.or(sum) else {
                 continue;
             };
+            let is_total = is_monotonic && temporality != DELTA;
+
             for point in points {
                 let Some(value) = point.as_double.or(point.as_int.map(|value| value as f64)) else {
                     continue;
@@ -106,20 +111,18 @@ pub fn decode(payload: &[u8], labels: &MetricLabels) -> Result<Metrics, PayloadE
                     group: PUSHED_GROUP,
                     name: name.clone().into(),
                     help: "Pushed by a client (KIP-714).",
-                    kind: if is_monotonic && temporality != DELTA {
-                        MetricKind::Counter
-                    } else {
-                        MetricKind::Gauge
-                    },
+                    kind: if is_total { MetricKind::Counter } else { MetricKind::Gauge },
                     labels: add_attributes(&of_resource, &point.attributes),
                     value,
                 };
+
                 bytes += metric.estimated_size();
                 if bytes > DECODED_BYTES_MAX {
                     return Err(PayloadError(format!(
                         "its metrics take more than {DECODED_BYTES_MAX} bytes"
                     )));
                 }
+
                 if series.insert((metric.prometheus_name(), metric.labels.clone())) {
                     metrics.push(metric);
                 }
@@ -139,17 +142,20 @@ fn to_attributes(labels: &MetricLabels) -> Vec<KeyValue> {
 
 /// An attribute does not replace a label, so that a client cannot impersonate another one.
 fn add_attributes(labels: &MetricLabels, attributes: &[KeyValue]) -> MetricLabels {
-    attributes.iter().take(ATTRIBUTES_MAX).fold(
-        labels.clone(),
-        |labels, KeyValue { key, value }| {
-            let extended = match value {
-                Some(AnyValue { string: Some(text), .. }) => labels.with(key, text),
-                Some(AnyValue { int: Some(number), .. }) => labels.with(key, number),
-                _ => return labels,
-            };
-            if extended.iter().count() > labels.iter().count() { extended } else { labels }
-        },
-    )
+    let mut labels = labels.clone();
+    for KeyValue { key, value } in attributes.iter().take(ATTRIBUTES_MAX) {
+        let extended = match value {
+            Some(AnyValue { string: Some(text), .. }) => labels.with(key, text),
+            Some(AnyValue { int: Some(number), .. }) => labels.with(key, number),
+            _ => continue,
+        };
+
+        // `with` may change the name, so only the count shows whether it has replaced a label.
+        if extended.iter().count() > labels.iter().count() {
+            labels = extended;
+        }
+    }
+    labels
 }
 
 // The messages of OpenTelemetry's metrics.proto, with only the fields that Kafka's clients use.
@@ -240,10 +246,11 @@ mod tests {
 
     /// Written by the OTLP classes of Kafka's Java client, from the values in the test below.
     const OF_JAVA: &str = "\
-        0ac6010a110a0f0a0867726f75705f696412030a016712b001124f0a296f72672e6170616368652e6b61666b612e70726f6475\
-        6365722e746f7069632e627974652e726174652a220a201902000000000000002100000000000000003a0c0a05746f70696312\
-        030a0161125d0a2a6f72672e6170616368652e6b61666b612e70726f64756365722e746f7069632e627974652e746f74616c3a\
-        2f0a29110100000000000000190200000000000000210000000000001c403a0c0a05746f70696312030a016110011801";
+        0ac6010a110a0f0a0867726f75705f696412030a016712b001124f0a296f72672e6170616368652e6b61666b\
+        612e70726f64756365722e746f7069632e627974652e726174652a220a201902000000000000002100000000\
+        000000003a0c0a05746f70696312030a0161125d0a2a6f72672e6170616368652e6b61666b612e70726f6475\
+        6365722e746f7069632e627974652e746f74616c3a2f0a291101000000000000001902000000000000002100\
+        00000000001c403a0c0a05746f70696312030a016110011801";
 
     #[test]
     fn admin_21_payload_has_the_bytes_that_java_writes() {

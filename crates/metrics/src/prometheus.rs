@@ -18,6 +18,7 @@ impl Metrics {
             let name = names.entry((&metric.name, metric.group)).or_insert_with(|| metric.family());
             families.entry(name.clone()).or_default().push(metric);
         }
+
         fmt::from_fn(|f| {
             families.iter().try_for_each(|(name, metrics)| write_family(f, name, metrics))
         })
@@ -70,6 +71,7 @@ fn write_family(f: &mut fmt::Formatter<'_>, name: &str, metrics: &[&Metric]) -> 
         }
     };
     writeln!(f, "# HELP {name} {}\n# TYPE {name} {kind}", escaped(first.help, &['\\', '\n']))?;
+
     for metric in metrics {
         write!(f, "{name}{}{{", metric.kind.suffix())?;
         for (index, (label, value)) in metric.labels.iter().enumerate() {
