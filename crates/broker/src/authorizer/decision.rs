@@ -33,17 +33,19 @@ impl<'a> AclQuery<'a> {
     ) -> Result<(), DenyingRule<'a>> {
         let mut has_acls = false;
         let mut is_allowed = false;
+
         for acls in self.acls.of_resource(resource.resource_type(), resource.name()) {
             has_acls = true;
-            for acl in
-                acls.of_client(self.principal, self.address).filter(|acl| covers(acl, operation))
-            {
+            let of_client = acls.of_client(self.principal, self.address);
+            for acl in of_client.filter(|acl| covers(acl, operation)) {
+                // One ACL that denies the operation overrides all that allow it.
                 if acl.permission != AclPermission::Allow {
                     return Err(DenyingRule::Acl(acl));
                 }
                 is_allowed = true;
             }
         }
+
         if is_allowed || (!has_acls && self.allow_if_no_acl) {
             Ok(())
         } else {
@@ -57,13 +59,18 @@ impl<'a> AclQuery<'a> {
         // No topic has this character, so a name that ends with it has no literal ACL.
         const OTHER_NAME: &str = "\0";
         let allows = |name: &str| self.decide(operation, Resource::Topic(name)).is_ok();
+        if allows(OTHER_NAME) {
+            return true;
+        }
+
+        // Any other name that is allowed matches one of the client's own ACLs, so one name for each
+        // of their patterns is enough to try.
         let patterns = self.acls.of_type(ResourceType::Topic);
-        let mut own = patterns.flat_map(|acls| acls.of_client(self.principal, self.address));
-        allows(OTHER_NAME)
-            || own.any(|AclBinding { pattern, .. }| match pattern.pattern_type {
-                PatternType::Prefixed => allows(&[&pattern.name, OTHER_NAME].concat()),
-                _ => allows(&pattern.name),
-            })
+        let mut own_acls = patterns.flat_map(|acls| acls.of_client(self.principal, self.address));
+        own_acls.any(|AclBinding { pattern, .. }| match pattern.pattern_type {
+            PatternType::Prefixed => allows(&[&pattern.name, OTHER_NAME].concat()),
+            _ => allows(&pattern.name),
+        })
     }
 }
 
@@ -71,6 +78,8 @@ fn covers(acl: &AclBinding, operation: AclOperation) -> bool {
     use AclOperation::*;
     match (acl.operation, operation) {
         (All, _) => true,
+        // Allowing an operation also allows describing the resource, but denying it does not deny
+        // that.
         (Read | Write | Delete | Alter, Describe) | (AlterConfigs, DescribeConfigs) => {
             acl.permission == AclPermission::Allow
         }

@@ -42,6 +42,7 @@ impl Authorizer {
         let ConnectionSession { principal, address, is_broker: false, .. } = session else {
             return Ok(());
         };
+
         let denied = Denied {
             principal,
             operation: AclOperation::ClusterAction,
@@ -62,9 +63,17 @@ impl Authorizer {
         rule: &dyn fmt::Display,
     ) {
         if let Some(suppressed) = self.denials.admit(Instant::now()) {
-            let suppressed = Some(suppressed).filter(|count| *count > 0);
+            let suppressed = if suppressed > 0 { Some(suppressed) } else { None };
             let principal = LoggedName(principal.as_str());
-            tracing::warn!(%principal, %host, %operation, %resource, %rule, suppressed, "access denied");
+            tracing::warn!(
+                %principal,
+                %host,
+                %operation,
+                %resource,
+                %rule,
+                suppressed,
+                "access denied"
+            );
         }
     }
 
@@ -74,6 +83,7 @@ impl Authorizer {
         if !self.config.enabled || session.is_broker || is_super_user() {
             return Rights::UNRESTRICTED;
         }
+
         let principal = session.principal.clone();
         let address = session.address.ip();
         Rights(Some(RestrictedClient { authorizer: Arc::clone(self), principal, address }))
@@ -115,6 +125,7 @@ impl Rights {
     ) -> Result<Authorized<'a>, Denied<'a>> {
         let authorized = Authorized(resource.name());
         let Some(client) = &self.0 else { return Ok(authorized) };
+
         client.query(|query| {
             let Err(rule) = query.decide(operation, resource) else { return Ok(authorized) };
             let denied = Denied { principal: &client.principal, operation, resource };
@@ -126,9 +137,8 @@ impl Rights {
     /// Checks an operation without logging a denial. Use it to filter a list, or when another
     /// permission would also be enough.
     pub(crate) fn allows(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
-        self.0
-            .as_ref()
-            .is_none_or(|client| client.query(|query| query.decide(operation, resource).is_ok()))
+        let Some(client) = &self.0 else { return true };
+        client.query(|query| query.decide(operation, resource).is_ok())
     }
 
     pub(crate) fn can_describe_topic(&self, topic: &str) -> bool {
@@ -136,9 +146,8 @@ impl Rights {
     }
 
     pub(crate) fn allows_on_any_topic(&self, operation: AclOperation) -> bool {
-        self.0
-            .as_ref()
-            .is_none_or(|client| client.query(|query| query.allows_on_any_topic(operation)))
+        let Some(client) = &self.0 else { return true };
+        client.query(|query| query.allows_on_any_topic(operation))
     }
 
     /// Checks for CREATE on the cluster or on the topic.
@@ -158,6 +167,7 @@ impl Rights {
         if !self.allows(AclOperation::Describe, resource) {
             return 0;
         }
+
         let allowed = resource
             .supported_operations()
             .iter()
@@ -167,7 +177,8 @@ impl Rights {
 
     /// Returns a number that changes whenever these permissions may have changed.
     pub(crate) fn version(&self) -> u64 {
-        self.0.as_ref().map_or(0, |client| client.query(|query| query.acls.version))
+        let Some(client) = &self.0 else { return 0 };
+        client.query(|query| query.acls.version)
     }
 }
 
