@@ -1,4 +1,5 @@
-//! [`AclIndex`]: finds the ACLs of a resource and a principal, in a time that does not depend on the number of other ACLs.
+//! [`AclIndex`]: finds the ACLs of a resource and a principal, in a time that does not depend on
+//! the number of other ACLs.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -85,18 +86,21 @@ impl AclIndex {
             let addresses = parse_acl_host(&acl.host);
             acls.0.entry(acl.principal.clone()).or_default().push(IndexedAcl { acl, addresses });
         }
+
         let name = pattern.name.as_str();
         let of_type = self.by_type.entry(pattern.resource_type).or_default();
         let by_name = match pattern.pattern_type {
             PatternType::Prefixed => of_type.prefixed.entry(name.len()).or_default(),
             _ => &mut of_type.literal,
         };
+
         if acls.0.is_empty() {
             by_name.remove(name);
             of_type.prefixed.retain(|_, by_name| !by_name.is_empty());
         } else {
             by_name.insert(name.into(), Arc::new(acls));
         }
+
         self.version += 1;
     }
 
@@ -158,11 +162,13 @@ impl AclsOfPattern {
 
 /// Parses an IP address or a CIDR block (KIP-1276).
 pub(crate) fn parse_acl_host(host: &str) -> Option<IpNet> {
-    let address = host.parse().map(|address: IpAddr| address.to_canonical().into());
+    let block: IpNet = match host.parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().into(),
+        Err(_) => host.parse().ok()?,
+    };
+
     // Clients are compared by their IPv4 address, so a block of IPv4-mapped addresses would never
     // match.
-    address
-        .or_else(|_| host.parse())
-        .ok()
-        .filter(|block: &IpNet| block.addr() == block.addr().to_canonical())
+    let is_ipv4_mapped = block.addr() != block.addr().to_canonical();
+    if is_ipv4_mapped { None } else { Some(block) }
 }

@@ -130,7 +130,8 @@ settings! {
     /// It is lowered to the number of live brokers, but not below min.insync.replicas.
     "offsets.topic.replication.factor" offsets_topic_replication_factor: i16 = 3, int(1..);
     /// Segment size of __consumer_offsets: small, for fast compaction and loading.
-    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 = 100 * 1024 * 1024, int(1..), remembered;
+    "offsets.topic.segment.bytes" offsets_topic_segment_bytes: i32 =
+        100 * 1024 * 1024, int(1..), remembered;
     /// Whether topics can be deleted.
     "delete.topic.enable" delete_topics: bool = true, BOOLEAN, remembered;
     /// Maximum number of partitions in a response of DescribeTopicPartitions.
@@ -138,31 +139,40 @@ settings! {
     /// Whether the controller moves leaderships back to the preferred replicas.
     "auto.leader.rebalance.enable" auto_leader_rebalance: bool = true, BOOLEAN;
     /// Seconds between two checks for leaders that are not the preferred ones.
-    "leader.imbalance.check.interval.seconds" leader_imbalance_check_interval: Duration = Duration::from_mins(5), long(1..).seconds();
+    "leader.imbalance.check.interval.seconds" leader_imbalance_check_interval: Duration =
+        Duration::from_mins(5), long(1..).seconds();
     /// Allowed percentage of partitions that are not led by their preferred leader.
-    "leader.imbalance.per.broker.percentage" leader_imbalance_per_broker_percentage: u32 = 10, int(0..=100);
+    "leader.imbalance.per.broker.percentage" leader_imbalance_per_broker_percentage: u32 =
+        10, int(0..=100);
     /// Number of logs that are opened at the same time when the broker starts.
-    "num.recovery.threads.per.data.dir" num_recovery_threads: usize = std::thread::available_parallelism().map_or(1, NonZero::get),
-        int(1..), dynamic;
+    "num.recovery.threads.per.data.dir" num_recovery_threads: usize =
+        std::thread::available_parallelism().map_or(1, NonZero::get), int(1..), dynamic;
     /// Milliseconds between two checks for segments to delete.
-    "log.retention.check.interval.ms" retention_check_interval: Duration = Duration::from_mins(5), millis(1..), remembered;
+    "log.retention.check.interval.ms" retention_check_interval: Duration =
+        Duration::from_mins(5), millis(1..), remembered;
     /// Milliseconds between two checkpoints of the recovery points.
-    "log.flush.offset.checkpoint.interval.ms" flush_offset_checkpoint_interval: Duration = Duration::from_mins(1), millis(0..);
+    "log.flush.offset.checkpoint.interval.ms" flush_offset_checkpoint_interval: Duration =
+        Duration::from_mins(1), millis(0..);
     /// Milliseconds between two checkpoints of the high watermarks.
-    "replica.high.watermark.checkpoint.interval.ms" high_watermark_checkpoint_interval: Duration = Duration::from_secs(5), millis(0..);
+    "replica.high.watermark.checkpoint.interval.ms" high_watermark_checkpoint_interval: Duration =
+        Duration::from_secs(5), millis(0..);
     /// Milliseconds after which the sequence numbers of an idle producer are removed.
-    "producer.id.expiration.ms" producer_id_expiration: Duration = Duration::from_hours(24), millis(1..), dynamic, remembered;
+    "producer.id.expiration.ms" producer_id_expiration: Duration =
+        Duration::from_hours(24), millis(1..), dynamic, remembered;
     /// Milliseconds between two checks for idle producers.
-    "producer.id.expiration.check.interval.ms" producer_id_expiration_check_interval: Duration = Duration::from_mins(10),
-        millis(1..), remembered;
+    "producer.id.expiration.check.interval.ms" producer_id_expiration_check_interval: Duration =
+        Duration::from_mins(10), millis(1..), remembered;
     /// Milliseconds between two searches for logs to compact.
-    "log.cleaner.backoff.ms" log_cleaner_backoff: Duration = Duration::from_secs(15), millis(0..), dynamic, remembered;
+    "log.cleaner.backoff.ms" log_cleaner_backoff: Duration =
+        Duration::from_secs(15), millis(0..), dynamic, remembered;
     /// Whether logs are compacted.
     "log.cleaner.enable" log_cleaner_enable: bool = true, BOOLEAN, remembered;
     /// Milliseconds after which a follower that has not caught up leaves the in-sync replicas.
-    "replica.lag.time.max.ms" replica_lag_time_max: Duration = DEFAULT_REPLICA_LAG_TIME_MAX, millis(1..);
+    "replica.lag.time.max.ms" replica_lag_time_max: Duration =
+        DEFAULT_REPLICA_LAG_TIME_MAX, millis(1..);
     /// How a leader chooses the replica that a consumer reads from.
-    "replica.selector.class" replica_selector: ReplicaSelector = ReplicaSelector::Leader, REPLICA_SELECTOR;
+    "replica.selector.class" replica_selector: ReplicaSelector =
+        ReplicaSelector::Leader, REPLICA_SELECTOR;
     /// Maximum size of the metrics that a client pushes, in bytes.
     "telemetry.max.bytes" telemetry_max_bytes: usize = 1 << 20, int(1..);
 
@@ -212,31 +222,9 @@ impl BrokerConfig {
         if self.node_id < 0 {
             return invalid(format!("node.id is {}, but must not be negative", self.node_id));
         }
-        self.declared_listeners
-            .validate(&self.listeners, self.inter_broker_listener_name.as_deref())
-            .map_err(BrokerError::InvalidConfig)?;
-        if self.listeners.is_empty() {
-            return invalid("listeners is empty, but a broker needs at least one".to_owned());
-        }
-        for (index, listener) in self.listeners.iter().enumerate() {
-            if self.listeners[..index].iter().any(|other| other.name == listener.name) {
-                return invalid(format!("two listeners are named {}", listener.name));
-            }
-            if let Some(host) =
-                listener.advertised_host.as_deref().filter(|host| bare_host(host).is_none())
-            {
-                let name = &listener.name;
-                return invalid(format!(
-                    "the advertised host of listener {name} is `{host}`: expected a name or an \
-                     address, without a port"
-                ));
-            }
-        }
-        self.security.validate(
-            &self.listeners.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>(),
-            self.inter_broker_listener_name.as_deref(),
-            &self.declared_listeners,
-        )?;
+
+        self.validate_listeners()?;
+
         if self.num_partitions < 1 {
             return invalid(format!(
                 "num.partitions is {}, but must be at least 1",
@@ -249,6 +237,7 @@ impl BrokerConfig {
                     .to_owned(),
             );
         }
+
         let min = self.groups.min_session_timeout;
         let max = self.groups.max_session_timeout;
         if min > max {
@@ -261,6 +250,7 @@ impl BrokerConfig {
         }
         self.groups.consumer.validate()?;
         self.share.validate(&BTreeMap::new()).map_err(BrokerError::InvalidConfig)?;
+
         let partitions = self.offsets_topic_num_partitions;
         let factor = self.offsets_topic_replication_factor;
         if partitions < 1 || factor < 1 {
@@ -269,7 +259,39 @@ impl BrokerConfig {
                  offsets.topic.replication.factor {factor}, but both must be at least 1"
             ));
         }
+
         Ok(())
+    }
+
+    fn validate_listeners(&self) -> Result<(), BrokerError> {
+        let invalid = |reason: String| Err(BrokerError::InvalidConfig(reason));
+        self.declared_listeners
+            .validate(&self.listeners, self.inter_broker_listener_name.as_deref())
+            .map_err(BrokerError::InvalidConfig)?;
+        if self.listeners.is_empty() {
+            return invalid("listeners is empty, but a broker needs at least one".to_owned());
+        }
+
+        for (index, listener) in self.listeners.iter().enumerate() {
+            let name = &listener.name;
+            if self.listeners[..index].iter().any(|other| other.name == *name) {
+                return invalid(format!("two listeners are named {name}"));
+            }
+            if let Some(host) = &listener.advertised_host
+                && bare_host(host).is_none()
+            {
+                return invalid(format!(
+                    "the advertised host of listener {name} is `{host}`: expected a name or an \
+                     address, without a port"
+                ));
+            }
+        }
+
+        self.security.validate(
+            &self.listeners.iter().map(|listener| listener.name.as_str()).collect::<Vec<_>>(),
+            self.inter_broker_listener_name.as_deref(),
+            &self.declared_listeners,
+        )
     }
 }
 
@@ -326,7 +348,8 @@ settings! {
     ///
     /// When requests have waited for a second, the broker closes the connection of a client that
     /// has sent nothing for 250 ms, or less than 8 MiB per second.
-    "queued.max.request.bytes" queued_max_request_bytes: usize = 256 * 1024 * 1024, BYTES_OR_UNLIMITED;
+    "queued.max.request.bytes" queued_max_request_bytes: usize =
+        256 * 1024 * 1024, BYTES_OR_UNLIMITED;
     /// Maximum number of connections of each listener for clients.
     ///
     /// At the limit, a new connection replaces the one that has been idle longest. If none has been
@@ -343,35 +366,35 @@ settings! {
     /// Maximum number of new connections of clients in each second.
     ///
     /// Per broker. Further connections wait.
-    "max.connection.creation.rate" max_connection_creation_rate: u32 = i32::MAX as u32, int(0..), dynamic;
+    "max.connection.creation.rate" max_connection_creation_rate: u32 =
+        i32::MAX as u32, int(0..), dynamic;
     /// Number of windows in which rates are measured.
     ///
     /// An idle client can use the rate of this many windows, less one, without a pause.
     "quota.window.num" quota_window_num: u32 = 11, int(1..);
     /// Seconds of each window in which rates are measured.
-    "quota.window.size.seconds" quota_window_size: Duration = Duration::from_secs(1), int(1..=u32::MAX.into()).seconds();
+    "quota.window.size.seconds" quota_window_size: Duration =
+        Duration::from_secs(1), int(1..=u32::MAX.into()).seconds();
     /// Milliseconds after which a silent connection is closed.
     ///
     /// A connection with a pending response stays open.
-    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_mins(10), MILLIS_OR_NEVER;
+    "connections.max.idle.ms" connections_max_idle: Duration =
+        Duration::from_mins(10), MILLIS_OR_NEVER;
     /// Milliseconds after which a failed login is answered.
-    "connection.failed.authentication.delay.ms" failed_authentication_delay: Duration = Duration::from_millis(100),
-        int(0..=u32::MAX.into()).millis();
+    "connection.failed.authentication.delay.ms" failed_authentication_delay: Duration =
+        Duration::from_millis(100), int(0..=u32::MAX.into()).millis();
 }
 
 const BYTES_OR_UNLIMITED: Custom<usize> = Custom {
     config_type: ConfigType::Long,
-    parse: |text| {
-        Some(
-            usize::try_from(text.parse::<i64>().ok()?)
-                .ok()
-                .filter(|bytes| *bytes > 0)
-                .unwrap_or(usize::MAX),
-        )
+    parse: |text| match usize::try_from(text.parse::<i64>().ok()?) {
+        Ok(bytes) if bytes > 0 => Some(bytes),
+        _ => Some(usize::MAX),
     },
     format: |bytes| i64::try_from(*bytes).unwrap_or(-1).to_string(),
     expected: "a whole number, or -1 for no limit",
 };
+
 const MILLIS_OR_NEVER: Custom<Duration> = Custom {
     config_type: ConfigType::Long,
     parse: |text| {
@@ -398,19 +421,23 @@ settings! {
     /// Longest allowed timeout of a transaction.
     "transaction.max.timeout.ms" max_timeout: Duration = Duration::from_mins(15), millis(1..);
     /// Milliseconds after which an unused transactional id is removed.
-    "transactional.id.expiration.ms" id_expiration: Duration = Duration::from_hours(7 * 24), millis(1..), remembered;
+    "transactional.id.expiration.ms" id_expiration: Duration =
+        Duration::from_hours(7 * 24), millis(1..), remembered;
     /// Whether leaders ask the coordinator before the first batch of a transaction.
-    "transaction.partition.verification.enable" partition_verification: bool = true, BOOLEAN, dynamic;
+    "transaction.partition.verification.enable" partition_verification: bool =
+        true, BOOLEAN, dynamic;
     /// Whether producers can take part in a two-phase commit.
     ///
     /// It also makes the broker offer the unstable version 6 of InitProducerId (KIP-939).
     "transaction.two.phase.commit.enable" two_phase_commit: bool = false, BOOLEAN;
     /// Longest pause between two tries to add a partition to a transaction.
-    "add.partitions.to.txn.retry.backoff.ms" add_partitions_backoff: Duration = Duration::from_millis(20), millis(1..);
+    "add.partitions.to.txn.retry.backoff.ms" add_partitions_backoff: Duration =
+        Duration::from_millis(20), millis(1..);
     /// Milliseconds for which a leader tries to add a partition to a transaction.
     ///
     /// After this time, the leader returns the error to the producer.
-    "add.partitions.to.txn.retry.backoff.max.ms" add_partitions_timeout: Duration = Duration::from_millis(100), millis(0..);
+    "add.partitions.to.txn.retry.backoff.max.ms" add_partitions_timeout: Duration =
+        Duration::from_millis(100), millis(0..);
     /// Number of partitions of __transaction_state.
     ///
     /// Kafka's default is 50, which a few brokers in one process do not need.
@@ -422,7 +449,8 @@ settings! {
     /// min.insync.replicas of __transaction_state, at most the number of its replicas.
     "transaction.state.log.min.isr" state_log_min_isr: i16 = 2, int(1..);
     /// Segment size of __transaction_state.
-    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
+    "transaction.state.log.segment.bytes" state_log_segment_bytes: i32 =
+        100 * 1024 * 1024, int(1..);
 }
 
 settings! {

@@ -60,12 +60,14 @@ impl DynamicSettings {
         if self.get(resource, name) == value.as_deref() {
             return;
         }
+
         let resources = Arc::make_mut(&mut self.0);
         let values = Arc::make_mut(resources.entry(Arc::new(resource.clone())).or_default());
         match value {
             Some(value) => values.insert(name.to_owned(), value),
             None => values.remove(name),
         };
+
         if values.is_empty() {
             resources.remove(resource);
         }

@@ -22,25 +22,31 @@ settings! {
     }
 
     /// Shortest allowed session timeout of a group member.
-    "group.min.session.timeout.ms" min_session_timeout: Duration = Duration::from_secs(6), millis(0..);
+    "group.min.session.timeout.ms" min_session_timeout: Duration =
+        Duration::from_secs(6), millis(0..);
     /// Longest allowed session timeout of a group member.
-    "group.max.session.timeout.ms" max_session_timeout: Duration = Duration::from_mins(30), millis(0..);
+    "group.max.session.timeout.ms" max_session_timeout: Duration =
+        Duration::from_mins(30), millis(0..);
     /// Milliseconds that a new group waits for more members.
     ///
     /// Kafka has 3 s, and 0 in the `server.properties` that it ships for development, as here.
-    "group.initial.rebalance.delay.ms" initial_rebalance_delay: Duration = Duration::ZERO, int(0..).millis();
+    "group.initial.rebalance.delay.ms" initial_rebalance_delay: Duration =
+        Duration::ZERO, int(0..).millis();
     /// Members that a group may have.
     "group.max.size" max_size: usize = i32::MAX as usize, int(1..);
     /// Maximum length of the metadata of a committed offset.
     "offset.metadata.max.bytes" offset_metadata_max_bytes: usize = 4_096, int(0..);
     /// Milliseconds that an offset commit waits for the in-sync replicas.
-    "offsets.commit.timeout.ms" offsets_commit_timeout: Duration = Duration::from_secs(5), millis(1..);
+    "offsets.commit.timeout.ms" offsets_commit_timeout: Duration =
+        Duration::from_secs(5), millis(1..);
     /// Minutes that offsets are kept after the last member of their group has left.
     ///
     /// For a consumer without a group protocol, the time counts from the commit.
-    "offsets.retention.minutes" offsets_retention: Duration = Duration::from_hours(7 * 24), int(1..=u32::MAX.into()).minutes(), remembered;
+    "offsets.retention.minutes" offsets_retention: Duration =
+        Duration::from_hours(7 * 24), int(1..=u32::MAX.into()).minutes(), remembered;
     /// Milliseconds between two looks for offsets that are too old.
-    "offsets.retention.check.interval.ms" offsets_retention_check_interval: Duration = Duration::from_mins(10), millis(1..), remembered;
+    "offsets.retention.check.interval.ms" offsets_retention_check_interval: Duration =
+        Duration::from_mins(10), millis(1..), remembered;
 }
 
 settings! {
@@ -63,15 +69,16 @@ settings! {
     /// Members that a group of the consumer protocol may have.
     "group.consumer.max.size" max_size: usize = i32::MAX as usize, int(1..);
     /// The assignors that members can choose; the first one is the default.
-    "group.consumer.assignors" assignors: Vec<ConsumerGroupAssignor> = vec![ConsumerGroupAssignor::Uniform, ConsumerGroupAssignor::Range],
-        ASSIGNORS;
+    "group.consumer.assignors" assignors: Vec<ConsumerGroupAssignor> =
+        vec![ConsumerGroupAssignor::Uniform, ConsumerGroupAssignor::Range], ASSIGNORS;
     /// Milliseconds between two searches for topics that match the patterns of a group.
     ///
     /// The search also runs if no topic was created.
-    "group.consumer.regex.refresh.interval.ms" regex_refresh_interval: Duration = Duration::from_mins(10), millis(1..);
+    "group.consumer.regex.refresh.interval.ms" regex_refresh_interval: Duration =
+        Duration::from_mins(10), millis(1..);
     /// Whether groups change their protocol when a member of the other protocol joins.
-    "group.consumer.migration.policy" migration_policy: ConsumerGroupMigrationPolicy = ConsumerGroupMigrationPolicy::Bidirectional,
-        MIGRATION_POLICY;
+    "group.consumer.migration.policy" migration_policy: ConsumerGroupMigrationPolicy =
+        ConsumerGroupMigrationPolicy::Bidirectional, MIGRATION_POLICY;
 
     paths {
         /// Milliseconds after which a member without a heartbeat is removed.
@@ -103,6 +110,7 @@ const ASSIGNORS: Custom<Vec<ConsumerGroupAssignor>> = Custom {
     format: |assignors| Vec::from_iter(assignors.iter().map(|assignor| assignor.name())).join(","),
     expected: "a list of uniform and range",
 };
+
 const MIGRATION_POLICY: Custom<ConsumerGroupMigrationPolicy> = Custom {
     config_type: ConfigType::String,
     parse: ConsumerGroupMigrationPolicy::from_name,
@@ -125,6 +133,7 @@ impl ConsumerGroupConfig {
                 )));
             }
         }
+
         if self.assignors.is_empty() {
             return Err(BrokerError::InvalidConfig("group.consumer.assignors is empty".to_owned()));
         }
@@ -265,17 +274,20 @@ impl GroupSetting {
     /// The message for an unknown name, for a value that is not within the broker's limits, or for
     /// heartbeats that cannot keep a session.
     pub(crate) fn validate(overrides: &SettingValues, config: &GroupConfig) -> Result<(), String> {
-        for (name, value) in
-            overrides.iter().filter(|(name, _)| !BOUNDED_SHARE_SETTINGS.contains(&name.as_str()))
-        {
+        for (name, value) in overrides {
+            if BOUNDED_SHARE_SETTINGS.contains(&name.as_str()) {
+                continue;
+            }
             if let Some(checked) = SettingScope::Group.check(name, value) {
                 checked?;
                 continue;
             }
+
             let Some(setting) = Self::all().iter().find(|setting| setting.name == name) else {
                 let known = GROUP_SETTINGS.each_ref().map(|setting| setting.name).join(", ");
                 return Err(format!("Unknown group config name: {name}. Use one of {known}."));
             };
+
             let limits = (setting.broker_value)(&config.consumer);
             if !parse(value).is_some_and(|time| (limits.min..=limits.max).contains(&time)) {
                 let min = limits.min.as_millis();
@@ -286,6 +298,7 @@ impl GroupSetting {
                 ));
             }
         }
+
         let times = ConsumerGroupTimes::new(&config.consumer, overrides, None);
         if times.session_timeout <= times.heartbeat_interval {
             return Err(format!("{SESSION_TIMEOUT} must be greater than {HEARTBEAT_INTERVAL}"));

@@ -45,7 +45,7 @@ pub(crate) struct DeclaredListeners {
     /// `listeners`, if it was set.
     all: Option<Vec<ListenerConfig>>,
     /// `advertised.listeners`.
-    advertised: Vec<AdvertisedAddress>,
+    advertised: Vec<ListenerAddress>,
     /// `controller.listener.names`. Kafka serves no clients there, and the controller needs no port
     /// here. So these are never opened.
     pub(super) of_controller: Vec<String>,
@@ -58,7 +58,7 @@ pub(crate) struct DeclaredListeners {
 }
 
 #[derive(Debug, Clone)]
-struct AdvertisedAddress {
+struct ListenerAddress {
     listener: String,
     host: Option<String>,
     port: u16,
@@ -77,6 +77,7 @@ impl DeclaredListeners {
             BrokerError::InvalidConfig(format!("`{name}={}`: {reason}", printable_value(value)))
         };
         let as_name = || Some(value.trim().to_uppercase()).filter(|name| !name.is_empty());
+
         let mut items = list_items(value);
         match name {
             "listeners" => {
@@ -85,10 +86,10 @@ impl DeclaredListeners {
             }
             "advertised.listeners" => {
                 self.advertised =
-                    items.map(parse_advertised).collect::<Result<_, _>>().map_err(invalid)?;
+                    items.map(parse_address).collect::<Result<_, _>>().map_err(invalid)?;
             }
             "controller.listener.names" => {
-                self.of_controller = items.map(str::to_uppercase).collect()
+                self.of_controller = items.map(str::to_uppercase).collect();
             }
             "process.roles" => self.is_controller = Some(items.any(|role| role == "controller")),
             "inter.broker.listener.name" => self.inter_broker_name = as_name(),
@@ -97,10 +98,14 @@ impl DeclaredListeners {
             }
             _ => return Ok(false),
         }
+
+        // Derive the listeners from all settings again, so that the order of the settings does not
+        // matter.
         if let Some(all) = &self.all {
             listeners.clone_from(all);
         }
         listeners.retain(|listener| !self.of_controller.contains(&listener.name));
+
         for address in &self.advertised {
             if let Some(listener) =
                 listeners.iter_mut().find(|listener| listener.name == address.listener)
@@ -109,6 +114,7 @@ impl DeclaredListeners {
                 listener.advertised_port = Some(address.port).filter(|port| *port != 0);
             }
         }
+
         Ok(name.ends_with("listeners"))
     }
 
@@ -145,20 +151,23 @@ impl DeclaredListeners {
                 "listener {name} is in controller.listener.names, so it must not serve clients"
             ));
         }
+
         // A typo in controller.listener.names would open the controller's listener to clients. So
         // every name must be in `listeners`, unless this broker does not have the controller role.
-        let has_all = !self.of_controller.is_empty()
-            && self.of_controller.iter().all(|name| self.contains(name));
-        if self.is_set() && self.is_controller.unwrap_or(!self.of_controller.is_empty()) && !has_all
-        {
+        let has_controller_names = !self.of_controller.is_empty();
+        let is_controller = self.is_controller.unwrap_or(has_controller_names);
+        let are_all_declared =
+            has_controller_names && self.of_controller.iter().all(|name| self.contains(name));
+        if self.is_set() && is_controller && !are_all_declared {
             return Err(
                 "controller.listener.names must name the controller's entries of `listeners`"
                     .to_owned(),
             );
         }
-        if self.is_set() && self.is_controller.is_some() && self.of_controller.is_empty() {
+        if self.is_set() && self.is_controller.is_some() && !has_controller_names {
             return Err("process.roles needs controller.listener.names, as in Kafka".to_owned());
         }
+
         let mut advertised = self.advertised.iter().map(|address| &address.listener);
         if let Some(name) =
             advertised.find(|name| !is_open(name) && !self.of_controller.contains(name))
@@ -167,36 +176,41 @@ impl DeclaredListeners {
                 "advertised.listeners: no listener is named {name}: add it to `listeners`"
             ));
         }
-        match self.inter_broker().into_iter().chain(only_for_brokers).find(|name| !is_open(name)) {
-            Some(name) => Err(format!(
+
+        let mut between_brokers = self.inter_broker().into_iter().chain(only_for_brokers);
+        if let Some(name) = between_brokers.find(|name| !is_open(name)) {
+            return Err(format!(
                 "the listener between brokers is {name}, but no listener of a broker has that name"
-            )),
-            None => Ok(()),
+            ));
         }
+        Ok(())
     }
 }
 
 fn parse_listener(entry: &str) -> Result<ListenerConfig, String> {
-    let (name, host, port) = split_entry(entry)?;
-    let bind = (host.unwrap_or("0.0.0.0"), port).to_socket_addrs().ok().and_then(Iterator::min);
+    let ListenerAddress { listener: name, host, port } = parse_address(entry)?;
+
+    let bind =
+        (host.as_deref().unwrap_or("0.0.0.0"), port).to_socket_addrs().ok().and_then(Iterator::min);
     let bind = bind.ok_or_else(|| format!("cannot resolve the host of listener {name}"))?;
-    let advertised_host = host.filter(|_| !bind.ip().is_unspecified()).map(str::to_owned);
+
+    // Clients cannot connect to 0.0.0.0, so it is not advertised.
+    let advertised_host = if bind.ip().is_unspecified() { None } else { host };
     Ok(ListenerConfig { name, bind, advertised_host, advertised_port: None })
 }
 
-fn parse_advertised(entry: &str) -> Result<AdvertisedAddress, String> {
-    let (listener, host, port) = split_entry(entry)?;
-    Ok(AdvertisedAddress { listener, host: host.map(str::to_owned), port })
-}
+/// Parses `NAME://host:port`. The host may be empty.
+fn parse_address(entry: &str) -> Result<ListenerAddress, String> {
+    let parse = || {
+        let (name, address) = entry.split_once("://")?;
+        if name.is_empty() || name.contains('.') {
+            return None;
+        }
 
-/// Splits `NAME://host:port`. The host may be empty.
-fn split_entry(entry: &str) -> Result<(String, Option<&str>, u16), &'static str> {
-    let split = || {
-        let (name, address) =
-            entry.split_once("://").filter(|(name, _)| !name.is_empty() && !name.contains('.'))?;
         let (host, port) = address.rsplit_once(':')?;
-        let host = if host.is_empty() { None } else { Some(bare_host(host)?) };
-        Some((name.to_uppercase(), host, port.parse().ok()?))
+        let host = if host.is_empty() { None } else { Some(bare_host(host)?.to_owned()) };
+        Some(ListenerAddress { listener: name.to_uppercase(), host, port: port.parse().ok()? })
     };
-    split().ok_or("expected a list such as PLAINTEXT://localhost:9092,SSL://:9093")
+    parse()
+        .ok_or_else(|| "expected a list such as PLAINTEXT://localhost:9092,SSL://:9093".to_owned())
 }

@@ -54,13 +54,8 @@ impl LogLevels {
             || self.initial.unwrap_or_else(LevelFilter::current).to_string().to_uppercase();
         LOGGERS.map(|logger| {
             let parent = logger.split('.').next().unwrap_or(ROOT);
-            (
-                logger,
-                [logger, parent, ROOT]
-                    .iter()
-                    .find_map(|name| self.changed.get(*name).cloned())
-                    .unwrap_or_else(initial),
-            )
+            let level = [logger, parent, ROOT].iter().find_map(|name| self.changed.get(*name));
+            (logger, level.cloned().unwrap_or_else(initial))
         })
     }
 
@@ -84,9 +79,11 @@ impl LogLevels {
 
     pub(crate) fn replace(&mut self, changed: SettingValues) {
         let directives = changed.iter().map(|(logger, level)| {
+            // `tracing` has no level above ERROR.
             let level = level.replace("FATAL", "OFF").to_lowercase();
             if logger == ROOT { level } else { format!("{}={level}", logger.replace('.', "::")) }
         });
+
         if let Some(apply) = &self.apply {
             apply(&directives.collect::<Vec<_>>().join(","));
         }

@@ -48,7 +48,7 @@ pub(crate) use share_config::{
     ShareStateTopicConfig,
 };
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
-pub(crate) use stored_settings::{SettingScope, warn_of_ignored_settings};
+pub(crate) use stored_settings::{SettingDefault, SettingScope, warn_of_ignored_settings};
 pub(crate) use telemetry_config::ClientSubscription;
 pub use telemetry_config::{ClientTelemetry, TelemetryReceiver};
 pub(crate) use topic_config::ThrottledReplicas;

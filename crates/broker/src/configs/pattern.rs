@@ -21,6 +21,7 @@ pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, String> {
     if pattern.len() > MAX_PATTERN_BYTES {
         return Err(format!("it is longer than {MAX_PATTERN_BYTES} bytes"));
     }
+
     let compile = |pattern: &str| {
         RegexBuilder::new(pattern)
             .size_limit(MAX_COMPILED_BYTES)
@@ -28,13 +29,16 @@ pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, String> {
             .map_err(|error| error.to_string())
     };
     let pattern = translate(pattern)?;
+
     // Compile the pattern alone first, because the parentheses below would make `a)(b` valid.
     let alone = compile(&pattern)?;
+
     // With the flag `x`, which RE2 lacks, a comment in the pattern can hide a capturing group from
     // `translate`.
     if alone.captures_len() > 1 {
         return Err("unsupported syntax of a group".to_owned());
     }
+
     compile(&format!(r"\A(?:{pattern})\z"))
 }
 
@@ -70,15 +74,22 @@ fn take_capture_start(rest: &mut &str) -> bool {
     let Some(named) = rest.strip_prefix("(?P<").or_else(|| rest.strip_prefix("(?<")) else {
         return !rest.starts_with("(?") && take_prefix(rest, "(");
     };
+
     let after_name = named.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
-    after_name.len() < named.len()
-        && after_name.strip_prefix('>').map(|after| *rest = after).is_some()
+    let has_name = after_name.len() < named.len();
+    if has_name && let Some(after) = after_name.strip_prefix('>') {
+        *rest = after;
+        return true;
+    }
+    false
 }
 
 /// Takes a character class after its `[`. RE2 has no nested classes and no set operations.
 fn take_class(rest: &mut &str) -> Result<String, String> {
     let start = if take_prefix(rest, "^") { "[^" } else { "[" };
     let mut items = String::new();
+
+    // A `]` at the start is a literal, so it does not close the class.
     while items.is_empty() || !take_prefix(rest, "]") {
         if rest.is_empty() {
             return Err("missing closing ]".to_owned());
@@ -99,6 +110,7 @@ fn take_class(rest: &mut &str) -> Result<String, String> {
             }
         }
     }
+
     Ok(format!("{start}{items}]"))
 }
 
@@ -111,6 +123,7 @@ fn take_character(rest: &mut &str, literals: &str) -> String {
         Some(_) => rest.ceil_char_boundary(2),
         None => rest.ceil_char_boundary(1),
     };
+
     let (character, after) = rest.split_at(length);
     *rest = after;
     if literals.contains(character) { format!(r"\{character}") } else { character.to_owned() }
@@ -130,6 +143,7 @@ fn take_repetition<'a>(rest: &mut &'a str) -> Result<Option<&'a str>, String> {
     } else {
         return Ok(None);
     };
+
     let is_lazy = rest.as_bytes().get(length) == Some(&b'?');
     let (operator, after) = rest.split_at(length + usize::from(is_lazy));
     *rest = after;
@@ -142,9 +156,11 @@ fn take_unicode_class(rest: &mut &str) -> Result<Option<String>, String> {
     if !take_prefix(rest, r"\p") && !take_prefix(rest, r"\P") {
         return Ok(None);
     }
+
     let in_braces = rest.strip_prefix('{').and_then(|rest| rest.split_once('}'));
     let (name, after) = in_braces.unwrap_or_else(|| rest.split_at(rest.ceil_char_boundary(1)));
     *rest = after;
+
     let class = match name {
         "Any" => "ascii",
         "L" | "Latin" => "alpha",
@@ -158,7 +174,9 @@ fn take_unicode_class(rest: &mut &str) -> Result<Option<String>, String> {
 }
 
 fn take_prefix(rest: &mut &str, prefix: &str) -> bool {
-    rest.strip_prefix(prefix).map(|after| *rest = after).is_some()
+    let Some(after) = rest.strip_prefix(prefix) else { return false };
+    *rest = after;
+    true
 }
 
 #[cfg(test)]

@@ -77,6 +77,7 @@ impl QuotaEntityType {
                 return Err(format!("The entity type {name} occurs more than once."));
             }
         }
+
         if by_type.len() > 1 && by_type.contains_key(&Self::Ip) {
             return Err("The entity type ip cannot be combined with user or client-id.".to_owned());
         }
@@ -135,10 +136,11 @@ impl QuotaIndex {
         let set = |rates: &mut QuotaRates| {
             *rates = QuotaType::ALL.map(|quota| values.get(quota.key())?.parse().ok());
         };
+
         let name = |entity_type| entity.get(&entity_type);
         match name(QuotaEntityType::Ip) {
             None => self.clients.change(name(QuotaEntityType::User), |ids| {
-                ids.change(name(QuotaEntityType::ClientId), set)
+                ids.change(name(QuotaEntityType::ClientId), set);
             }),
             address => self.addresses.change(address, set),
         }

@@ -34,6 +34,7 @@ impl DynamicSettings {
         if self.get(&SettingResource::ClusterSecrets, DECOY_KEY).is_none() {
             self.set(&SettingResource::ClusterSecrets, DECOY_KEY, Some(random_text()));
         }
+
         let resource = SettingResource::ScramUser(user.to_owned());
         self.set(&resource, Mechanism::Scram(hash).name(), credential.map(ScramCredential::encode));
     }
@@ -49,16 +50,13 @@ impl DynamicSettings {
 
 impl CredentialStore for DynamicSettings {
     fn credential(&self, user: &str, hash: Hash) -> Option<ScramCredential> {
-        ScramCredential::parse(
-            self.get(&SettingResource::ScramUser(user.to_owned()), Mechanism::Scram(hash).name())?,
-        )
+        let resource = SettingResource::ScramUser(user.to_owned());
+        let encoded = self.get(&resource, Mechanism::Scram(hash).name())?;
+        ScramCredential::parse(encoded)
     }
 
     fn decoy_key(&self) -> SecretBytes {
-        self.get(&SettingResource::ClusterSecrets, DECOY_KEY)
-            .unwrap_or_default()
-            .as_bytes()
-            .to_vec()
-            .into()
+        let key = self.get(&SettingResource::ClusterSecrets, DECOY_KEY).unwrap_or_default();
+        key.as_bytes().to_vec().into()
     }
 }

@@ -56,7 +56,10 @@ const KAFKA_DEFAULTS: [(&str, &str); 17] = [
 /// config.set("listener.security.protocol.map", "PUBLIC:SASL_SSL")?;
 /// config.set("ssl.keystore.location", "broker.pem")?;
 /// config.set("sasl.enabled.mechanisms", "PLAIN")?;
-/// config.set("listener.name.public.plain.sasl.jaas.config", "PlainLoginModule required user_ada=secret;")?;
+/// config.set(
+///     "listener.name.public.plain.sasl.jaas.config",
+///     "PlainLoginModule required user_ada=secret;",
+/// )?;
 /// # Ok::<_, milena_broker::BrokerError>(())
 /// ```
 #[derive(Debug, Clone)]
@@ -103,10 +106,10 @@ impl SecurityConfig {
                 self.inter_broker_mechanism = Some(value.trim().parse().map_err(invalid)?);
             }
             _ => {
-                let prefixed = split_listener_prefix(name);
-                let (listener, setting) = prefixed.map_or((None, name), |(listener, setting)| {
-                    (Some(listener.to_uppercase()), setting)
-                });
+                let (listener, setting) = match split_listener_prefix(name) {
+                    Some((listener, setting)) => (Some(listener.to_uppercase()), setting),
+                    None => (None, name),
+                };
                 if !ListenerSettings::default().set(setting, value).map_err(invalid)? {
                     return Ok(false);
                 }
@@ -119,14 +122,15 @@ impl SecurityConfig {
     /// Returns all settings that were set, by their full names. Secrets have empty values.
     pub(crate) fn described(&self) -> impl Iterator<Item = (String, String)> {
         let settings = self.settings.iter().map(|((listener, name), value)| {
-            let prefix = listener
-                .as_ref()
-                .map(|listener| format!("{LISTENER_PREFIX}{}.", listener.to_lowercase()));
-            (
-                prefix.unwrap_or_default() + name,
-                if is_secret_setting(name) { String::new() } else { value.expose().clone() },
-            )
+            let prefix = match listener {
+                Some(listener) => format!("{LISTENER_PREFIX}{}.", listener.to_lowercase()),
+                None => String::new(),
+            };
+            let value =
+                if is_secret_setting(name) { String::new() } else { value.expose().clone() };
+            (prefix + name, value)
         });
+
         settings.chain(self.inter_broker_mechanism.map(|mechanism| {
             ("sasl.mechanism.inter.broker.protocol".to_owned(), mechanism.name().to_owned())
         }))
@@ -152,13 +156,15 @@ impl SecurityConfig {
         for ((owner, name), value) in &self.settings {
             let applies = match owner {
                 Some(owner) => *owner == listener.to_uppercase(),
-                // KIP-684.
+                // A listener with SASL asks for client certificates only if the setting has its
+                // prefix (KIP-684).
                 None => name != "ssl.client.auth" || !self.protocol(listener).has_sasl(),
             };
             if applies {
                 settings.set(name, value.expose())?;
             }
         }
+
         Ok(settings)
     }
 
@@ -170,6 +176,7 @@ impl SecurityConfig {
         declared: &DeclaredListeners,
     ) -> Result<(), BrokerError> {
         let invalid = |reason| Err(BrokerError::InvalidConfig(reason));
+
         let lacks_protocol = |listener: &&&str| {
             Some(**listener) != inter_broker && self.named_protocol(listener).is_none()
         };
@@ -180,13 +187,16 @@ impl SecurityConfig {
                 "listener {listener} has no protocol: add it to {PROTOCOL_MAP}"
             ));
         }
-        if let Some(listener) = inter_broker.filter(|listener| listeners.first() == Some(listener))
+
+        if let Some(listener) = inter_broker
+            && listeners.first() == Some(&listener)
         {
             return invalid(format!(
                 "the first listener is for clients, but only brokers can use {listener}: add \
                  another one before it"
             ));
         }
+
         // Kafka's rule. With a typo in this name, the controller's listener would serve clients.
         let needs_map = !self.protocols.is_empty()
             || listeners
@@ -200,31 +210,44 @@ impl SecurityConfig {
                  it to {PROTOCOL_MAP}"
             ));
         }
+
+        self.validate_settings_are_used(listeners, declared)
+    }
+
+    fn validate_settings_are_used(
+        &self,
+        listeners: &[&str],
+        declared: &DeclaredListeners,
+    ) -> Result<(), BrokerError> {
+        let all_listeners =
+            || listeners.iter().copied().chain(declared.of_controller.iter().map(String::as_str));
+
         for ((owner, name), value) in &self.settings {
-            let all_listeners = || {
-                listeners.iter().copied().chain(declared.of_controller.iter().map(String::as_str))
-            };
-            // An unknown listener may be a typo.
+            // Even a value without an effect needs a known listener, because the name may be a
+            // typo.
             let is_known =
                 |owner: &String| all_listeners().any(|known| known.eq_ignore_ascii_case(owner));
-            if asks_for_nothing(name, value.expose().trim()) && owner.as_ref().is_none_or(is_known)
+            if is_empty_or_default(name, value.expose().trim())
+                && owner.as_ref().is_none_or(is_known)
             {
                 continue;
             }
+
             let is_for_tls = name.starts_with("ssl.");
             let uses_it = |listener: &str| {
                 let protocol = self.protocol(listener);
-                owner.as_ref().is_none_or(|owner| *owner == listener.to_uppercase())
-                    && if is_for_tls { protocol.has_tls() } else { protocol.has_sasl() }
+                let applies = owner.as_ref().is_none_or(|owner| *owner == listener.to_uppercase());
+                let has_layer = if is_for_tls { protocol.has_tls() } else { protocol.has_sasl() };
+                applies && has_layer
             };
             if !all_listeners().any(uses_it) {
                 let named =
                     owner.as_ref().map(|owner| format!(" named {owner}")).unwrap_or_default();
                 let layer = if is_for_tls { "TLS" } else { "SASL" };
-                return invalid(format!(
+                return Err(BrokerError::InvalidConfig(format!(
                     "{name} is set, but no listener{named} has {layer}: check listeners and \
                      {PROTOCOL_MAP}"
-                ));
+                )));
             }
         }
         Ok(())
@@ -232,7 +255,7 @@ impl SecurityConfig {
 }
 
 /// Whether a value is empty, or Kafka's default.
-fn asks_for_nothing(name: &str, value: &str) -> bool {
+fn is_empty_or_default(name: &str, value: &str) -> bool {
     value.is_empty()
         || KAFKA_DEFAULTS
             .iter()

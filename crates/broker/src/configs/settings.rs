@@ -80,6 +80,7 @@ impl UpdateMode {
         if split_listener_prefix(name).is_some() {
             return Self::PerListener;
         }
+
         let stored = SettingScope::Broker.stored_setting(name);
         // The broker has no GSSAPI, so no listener reads these settings.
         let is_for_kerberos = stored.is_some() && name.starts_with("sasl.kerberos.");
@@ -87,12 +88,14 @@ impl UpdateMode {
         if row.is_some_and(|row| row.is_dynamic) || log_row(name).is_some() || is_for_kerberos {
             return Self::ClusterWide;
         }
+
         if row.is_some()
             || OF_LISTENERS.iter().any(|prefix| name.starts_with(prefix))
             || TOPIC_SETTINGS_WITH_UNITS.iter().any(|(known, ..)| *known == name)
         {
             return Self::ReadOnly;
         }
+
         match stored {
             Some(stored) if stored.is_dynamic => Self::ClusterWide,
             Some(_) => Self::ReadOnly,
@@ -134,11 +137,14 @@ impl BrokerConfig {
     pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
         let lowercase = name.contains(".allow.unverified.").then(|| value.to_lowercase());
         let value = lowercase.as_deref().unwrap_or(value);
+
         let is_known = if self.record_synonym(name) {
             self.apply(name, value)?
         } else {
+            // A synonym with higher precedence has the field, so this value is only checked.
             self.clone().apply(name, value)?
         };
+
         let own_name = split_listener_prefix(name).map_or(name, |(_, rest)| rest).to_lowercase();
         let is_for_security =
             |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
@@ -152,6 +158,7 @@ impl BrokerConfig {
                 printable_name(name)
             )));
         }
+
         Ok(is_known)
     }
 
@@ -172,6 +179,7 @@ impl BrokerConfig {
             self.ignored_settings.insert(name.to_owned());
             return Ok(true);
         }
+
         // −1 is Kafka's default, which leaves the id to node.id.
         if (name, value.trim()) == ("broker.id", "-1")
             || self.declared_listeners.set(&mut self.listeners, name, value)?
@@ -179,19 +187,19 @@ impl BrokerConfig {
         {
             return Ok(true);
         }
+
         if matches!(name, "log.dirs" | "log.dir") {
-            let first = list_items(value).next();
-            self.data_dir = first
-                .ok_or_else(|| {
-                    BrokerError::InvalidConfig(invalid_value(name, value, "a directory"))
-                })?
-                .into();
+            let Some(first) = list_items(value).next() else {
+                return Err(BrokerError::InvalidConfig(invalid_value(name, value, "a directory")));
+            };
+            self.data_dir = first.into();
             self.explicit_settings.insert("log.dirs");
             if list_items(value).count() > 1 {
                 self.ignored_settings.insert(format!("{name} after its first directory"));
             }
             return Ok(true);
         }
+
         // The settings for a broker's own login can have the prefix of a listener and a mechanism.
         let of_login =
             split_listener_prefix(name).and_then(|(_, rest)| rest.get(rest.find("sasl.")?..));
@@ -206,6 +214,7 @@ impl BrokerConfig {
             }
             return Ok(true);
         }
+
         let known = Self::row(name)
             .zip(self.set_value(name, value))
             .or_else(|| self.set_topic_default(name, value));
@@ -213,6 +222,7 @@ impl BrokerConfig {
         outcome.map_err(|expected| {
             BrokerError::InvalidConfig(invalid_value(name, value, &expected))
         })?;
+
         self.explicit_settings.insert(row.broker_name);
         // As in Kafka, a replication throttle counts only if it is set while the broker runs.
         if ThrottleConfig::row(name).is_some() {
@@ -227,8 +237,11 @@ impl BrokerConfig {
         value: &str,
     ) -> Option<(&'static Row, Result<(), String>)> {
         let with_unit = TOPIC_SETTINGS_WITH_UNITS.iter().find(|(known, ..)| *known == name);
-        let (name, factor) =
-            with_unit.map_or((name, 1), |&(_, in_millis, factor)| (in_millis, factor));
+        let (name, factor) = match with_unit {
+            Some(&(_, in_millis, factor)) => (in_millis, factor),
+            None => (name, 1),
+        };
+
         let scaled = match (factor, value.trim().parse::<i64>()) {
             // −1 means "no limit" and has no unit.
             (2.., Ok(n)) if n >= 0 => {
@@ -236,6 +249,7 @@ impl BrokerConfig {
             }
             _ => value.to_owned(),
         };
+
         let row = log_row(name)?;
         Some((row, self.log.set_value(row.name, &scaled)?))
     }
@@ -289,13 +303,13 @@ impl BrokerConfig {
                 }
                 UpdateMode::Unknown => {}
                 UpdateMode::ClusterWide | UpdateMode::PerListener => {
-                    config
-                        .apply(name, value)?
-                        .then_some(())
-                        .ok_or_else(|| unknown_setting(name))?;
+                    if !config.apply(name, value)? {
+                        return Err(unknown_setting(name));
+                    }
                 }
             }
         }
+
         if config.socket.max_connections.min(config.socket.max_connections_per_ip) == 0 {
             return Err(BrokerError::InvalidConfig(
                 "a limit of 0 connections would lock out all clients permanently".to_owned(),
@@ -308,7 +322,8 @@ impl BrokerConfig {
     pub(crate) fn check_thread_pools(&self, next: &Self) -> Result<(), BrokerError> {
         for name in THREAD_POOLS {
             let size = |config: &Self| config.get(name)?.parse::<u64>().ok();
-            if let Some((old, new)) = size(self).zip(size(next))
+            if let Some(old) = size(self)
+                && let Some(new) = size(next)
                 && !(old / 2..=old.saturating_mul(2)).contains(&new)
             {
                 return Err(BrokerError::InvalidConfig(format!(

@@ -31,12 +31,16 @@ settings! {
         pub(crate) state_topic: ShareStateTopicConfig,
     }
     fields {
-        assignment_interval_ms: BoundedNumber = BoundedNumber { default: 1_000, min: 0, max: 15_000 },
+        assignment_interval_ms: BoundedNumber =
+            BoundedNumber { default: 1_000, min: 0, max: 15_000 },
         delivery_limit: BoundedNumber = BoundedNumber { default: 5, min: 2, max: 10 },
-        heartbeat_interval_ms: BoundedNumber = BoundedNumber { default: 5_000, min: 5_000, max: 15_000 },
+        heartbeat_interval_ms: BoundedNumber =
+            BoundedNumber { default: 5_000, min: 5_000, max: 15_000 },
         max_locks: BoundedNumber = BoundedNumber { default: 2_000, min: 100, max: 4_000 },
-        lock_duration_ms: BoundedNumber = BoundedNumber { default: 30_000, min: 15_000, max: 60_000 },
-        session_timeout_ms: BoundedNumber = BoundedNumber { default: 45_000, min: 45_000, max: 60_000 },
+        lock_duration_ms: BoundedNumber =
+            BoundedNumber { default: 30_000, min: 15_000, max: 60_000 },
+        session_timeout_ms: BoundedNumber =
+            BoundedNumber { default: 45_000, min: 45_000, max: 60_000 },
     }
 
     /// The level of the feature share.version.
@@ -48,15 +52,19 @@ settings! {
     /// Share sessions that a broker may have.
     "group.share.max.share.sessions" max_sessions: usize = 2_000, int(1..=INT_MAX);
     /// Milliseconds that an acknowledgement waits for the in-sync replicas.
-    "share.coordinator.write.timeout.ms" write_timeout: Duration = Duration::from_secs(5), int(1..=INT_MAX).millis();
+    "share.coordinator.write.timeout.ms" write_timeout: Duration =
+        Duration::from_secs(5), int(1..=INT_MAX).millis();
     /// Whether the broker creates missing dead-letter topics.
-    "errors.deadletterqueue.auto.create.topics.enable" creates_dead_letter_topics: bool = false, BOOLEAN, dynamic;
+    "errors.deadletterqueue.auto.create.topics.enable" creates_dead_letter_topics: bool =
+        false, BOOLEAN, dynamic;
     /// The prefix that dead-letter topics must have.
-    "errors.deadletterqueue.topic.name.prefix" dead_letter_prefix: String = "dlq.".to_owned(), TEXT, dynamic;
+    "errors.deadletterqueue.topic.name.prefix" dead_letter_prefix: String =
+        "dlq.".to_owned(), TEXT, dynamic;
 
     paths {
         /// Shortest time in milliseconds between two assignments of a group.
-        "group.share.assignment.interval.ms" assignment_interval_ms.default, int(0..=INT_MAX), dynamic;
+        "group.share.assignment.interval.ms" assignment_interval_ms.default,
+            int(0..=INT_MAX), dynamic;
         /// Shortest time in milliseconds between two assignments of a group.
         "group.share.min.assignment.interval.ms" assignment_interval_ms.min, int(0..=INT_MAX);
         /// Shortest time in milliseconds between two assignments of a group.
@@ -107,9 +115,11 @@ settings! {
     /// Segment size of __share_group_state.
     "share.coordinator.state.topic.segment.bytes" segment_bytes: i32 = 100 * 1024 * 1024, int(1..);
     /// Updates of a share partition between two snapshots.
-    "share.coordinator.snapshot.update.records.per.snapshot" updates_per_snapshot: usize = 500, int(0..=500);
+    "share.coordinator.snapshot.update.records.per.snapshot" updates_per_snapshot: usize =
+        500, int(0..=500);
     /// Milliseconds between two deletions of old records of __share_group_state.
-    "share.coordinator.state.topic.prune.interval.ms" prune_interval: Duration = Duration::from_mins(5), int(1..=INT_MAX).millis();
+    "share.coordinator.state.topic.prune.interval.ms" prune_interval: Duration =
+        Duration::from_mins(5), int(1..=INT_MAX).millis();
 }
 
 /// A number that a group can override, within limits.
@@ -137,7 +147,8 @@ settings! {
     /// The topic for rejected records, and for records that have reached the delivery limit.
     "errors.deadletterqueue.topic.name" dead_letter_topic: Option<String> = None, OPTIONAL_TEXT;
     /// Where the group starts in a partition that it has not read yet.
-    "share.auto.offset.reset" offset_reset: ShareOffsetReset = ShareOffsetReset::Latest, OFFSET_RESET;
+    "share.auto.offset.reset" offset_reset: ShareOffsetReset =
+        ShareOffsetReset::Latest, OFFSET_RESET;
     /// Whether the group gets records of open and aborted transactions.
     "share.isolation.level" is_read_committed: bool = false, ISOLATION_LEVEL;
     /// Whether members can renew the locks of records.
@@ -168,6 +179,7 @@ const OFFSET_RESET: Custom<ShareOffsetReset> = Custom {
     },
     expected: "latest, earliest or by_duration:PnDTnHnMn.nS",
 };
+
 const ISOLATION_LEVEL: Choice<bool> =
     one_of(&[("read_committed", true), ("read_uncommitted", false)]);
 
@@ -186,12 +198,12 @@ impl ShareConfig {
 
     /// Checks the numbers of a group: its overrides, and the broker's values for the others.
     pub(crate) fn validate(&self, overrides: &SettingValues) -> Result<(), String> {
-        for (name, BoundedNumber { default, min, max }) in
-            BOUNDED_SHARE_SETTINGS.into_iter().zip(self.bounded())
-        {
-            let (prefix, value) = overrides
-                .get(name)
-                .map_or(("group.", default.to_string()), |own| ("", own.clone()));
+        for (name, number) in BOUNDED_SHARE_SETTINGS.into_iter().zip(self.bounded()) {
+            let BoundedNumber { default, min, max } = number;
+            let (prefix, value) = match overrides.get(name) {
+                Some(own) => ("", own.clone()),
+                None => ("group.", default.to_string()),
+            };
             if !value.trim().parse().is_ok_and(|number: u32| (min..=max).contains(&number)) {
                 let value = printable_value(&value);
                 return Err(format!(
@@ -199,6 +211,7 @@ impl ShareConfig {
                 ));
             }
         }
+
         let settings = self.with_overrides(overrides, None);
         if settings.session_timeout <= settings.heartbeat_interval {
             Err("share.session.timeout.ms must be greater than share.heartbeat.interval.ms"
@@ -227,8 +240,12 @@ impl ShareConfig {
             // The values were checked before they were saved, so errors can be ignored here.
             own.set_value(name, value);
         }
+
         let mut bounded = self.bounded();
-        bounded[0].default = assignment_interval.unwrap_or(bounded[0].default);
+        if let Some(dynamic_default) = assignment_interval {
+            bounded[0].default = dynamic_default;
+        }
+
         let [assignment, deliveries, heartbeat, locks, lock, session] =
             std::array::from_fn(|index| {
                 let BoundedNumber { default, min, max } = bounded[index];
@@ -237,6 +254,7 @@ impl ShareConfig {
                     .and_then(|value| value.trim().parse().ok());
                 own.unwrap_or(default).min(max).max(min)
             });
+
         ShareGroupSettings {
             assignment_interval: Duration::from_millis(assignment.into()),
             heartbeat_interval: Duration::from_millis(heartbeat.into()),

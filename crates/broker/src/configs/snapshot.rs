@@ -1,4 +1,5 @@
-//! [`ConfigSnapshot`]: all settings that can change while the cluster runs, at one version of its state.
+//! [`ConfigSnapshot`]: all settings that can change while the cluster runs, at one version of its
+//! state.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -52,10 +53,10 @@ impl ConfigSnapshot {
                 Arc::make_mut(&mut self.acls).replace(&pattern, values);
             }
             SettingResource::ClientMetrics(name) => {
-                Arc::make_mut(&mut self.telemetry).replace(name, values)
+                Arc::make_mut(&mut self.telemetry).replace(name, values);
             }
             SettingResource::Quota(entity) => {
-                Arc::make_mut(&mut self.quotas).replace(entity, values)
+                Arc::make_mut(&mut self.quotas).replace(entity, values);
             }
             SettingResource::Group(id) if values.is_empty() => {
                 Arc::make_mut(&mut self.groups).remove(id.as_str());
@@ -83,6 +84,7 @@ impl ConfigSnapshot {
     /// `defaults`, overridden by the dynamic settings of a broker, and then by those of the topic.
     pub(crate) fn log_config(&self, defaults: &LogConfig, broker: i32, topic: &str) -> LogConfig {
         let mut config = defaults.clone();
+
         let of_brokers = [None, Some(broker)]
             .into_iter()
             .flat_map(|id| self.settings.of(&SettingResource::Broker(id)));
@@ -91,9 +93,10 @@ impl ConfigSnapshot {
             .topic_settings(topic)
             .iter()
             .filter_map(|(name, value)| Some((LogConfig::row(name)?.name, value)));
+
         for (name, value) in of_brokers.chain(of_topic) {
-            // The controller has validated the value, but an older version may have had other
-            // limits.
+            // The controller validates a value before it saves it, but the saved state is a file
+            // that may have been edited or damaged.
             if let Err(error) = config.set(name, value) {
                 tracing::warn!(topic, %error, "ignoring an invalid topic setting");
             }

@@ -1,4 +1,5 @@
-//! [`StoredSetting`]: Kafka's settings that have no effect here, and [`SettingScope`], which finds the settings of a kind of resource.
+//! [`StoredSetting`]: Kafka's settings that have no effect here, and [`SettingScope`], which finds
+//! the settings of a kind of resource.
 //!
 //! The stored settings tune threads, buffers, KRaft, tiered storage, or streams groups. They are
 //! checked and kept as text, so that files and scripts for Kafka work. If a setting protects the
@@ -32,6 +33,13 @@ pub(crate) struct StoredSetting {
     /// expression.
     allowed: &'static str,
     pub(crate) is_dynamic: bool,
+}
+
+/// A setting with its built-in default, as DescribeConfigs shows it.
+pub(crate) struct SettingDefault {
+    pub(crate) name: &'static str,
+    pub(crate) default: Value,
+    pub(crate) doc: String,
 }
 
 /// The broker settings that Kafka once had. It ignores them now, and many files and test containers
@@ -71,19 +79,21 @@ impl SettingScope {
 
     /// Returns the name, built-in default and description of each setting that does not inherit
     /// from a broker setting, sorted by name.
-    pub(crate) fn defaults(self) -> Vec<(&'static str, Value, String)> {
+    pub(crate) fn defaults(self) -> Vec<SettingDefault> {
         let mut all = match self {
             Self::Topic => defaults_of::<TopicConfig>(),
             Self::Broker => Vec::new(),
             Self::Group => defaults_of::<ShareGroupSettings>(),
             Self::ClientMetrics => defaults_of::<SubscriptionResource>(),
         };
+
         for stored in self.stored_settings() {
             let default =
                 Value { text: stored.default.to_owned(), config_type: stored.config_type };
+            let position = all.partition_point(|setting| setting.name < stored.name);
             all.insert(
-                all.partition_point(|(name, ..)| *name < stored.name),
-                (stored.name, default, stored.doc().to_owned()),
+                position,
+                SettingDefault { name: stored.name, default, doc: stored.doc().to_owned() },
             );
         }
         all
@@ -91,7 +101,7 @@ impl SettingScope {
 
     /// Returns the default of one of these settings, if it is a list.
     pub(crate) fn default_list(self, name: &str) -> Option<String> {
-        let (_, default, _) = self.defaults().into_iter().find(|(known, ..)| *known == name)?;
+        let default = self.defaults().into_iter().find(|setting| setting.name == name)?.default;
         (default.config_type == ConfigType::List).then_some(default.text)
     }
 
@@ -103,6 +113,7 @@ impl SettingScope {
             Self::Group => ShareGroupSettings::default().set_value(name, value),
             Self::ClientMetrics => SubscriptionResource::default().set_value(name, value),
         };
+
         match outcome {
             Some(outcome) => {
                 Some(outcome.map_err(|expected| invalid_value(name, value, &expected)))
@@ -112,11 +123,14 @@ impl SettingScope {
     }
 }
 
-fn defaults_of<C: Settings>() -> Vec<(&'static str, Value, String)> {
+fn defaults_of<C: Settings>() -> Vec<SettingDefault> {
     let defaults = C::defaults();
     C::ROWS
         .iter()
-        .filter_map(|row| Some((row.name, defaults.value(row.name)?, row.summary())))
+        .filter_map(|row| {
+            let default = defaults.value(row.name)?;
+            Some(SettingDefault { name: row.name, default, doc: row.summary() })
+        })
         .collect()
 }
 
@@ -132,6 +146,7 @@ impl StoredSetting {
         else {
             return None;
         };
+
         let scope = match scope {
             "topic" => SettingScope::Topic,
             "broker" => SettingScope::Broker,
@@ -147,6 +162,7 @@ impl StoredSetting {
             _ => ConfigType::String,
         };
         let default = if default == "-" { "" } else { default };
+
         Some(Self { scope, name, config_type, default, allowed, is_dynamic: changes == "dynamic" })
     }
 
@@ -169,28 +185,30 @@ impl StoredSetting {
         if self.allowed == "=" && !is_default {
             return Err(format!("this broker does not support `{name}`: remove it"));
         }
-        self.expectation(value)
-            .map_or(Ok(()), |expected| Err(invalid_value(name, value, &expected)))
+
+        match self.expectation(value) {
+            Some(expected) => Err(invalid_value(name, value, &expected)),
+            None => Ok(()),
+        }
     }
 
     /// Describes the allowed values, unless `value` is one.
     fn expectation(&self, value: &str) -> Option<String> {
         let (is_valid, expected) = match self.config_type {
-            _ if self.allowed.contains('|') => (
-                Regex::new(&format!("^({})$", self.allowed))
-                    .is_ok_and(|allowed| allowed.is_match(value)),
-                self.allowed.replace('|', " or "),
-            ),
+            _ if self.allowed.contains('|') => {
+                let pattern = Regex::new(&format!("^({})$", self.allowed));
+                let is_valid = pattern.is_ok_and(|pattern| pattern.is_match(value));
+                (is_valid, self.allowed.replace('|', " or "))
+            }
             ConfigType::Int | ConfigType::Long => {
                 let limit =
                     if self.config_type == ConfigType::Int { i32::MAX.into() } else { i64::MAX };
                 let (min, max) = self.allowed.split_once("..").unwrap_or_default();
                 let min = min.parse().unwrap_or(-limit - 1);
                 let max = max.parse().unwrap_or(limit);
-                (
-                    value.parse::<i64>().is_ok_and(|number| (min..=max).contains(&number)),
-                    format!("a number from {min} to {max}"),
-                )
+                let is_valid =
+                    value.parse::<i64>().is_ok_and(|number| (min..=max).contains(&number));
+                (is_valid, format!("a number from {min} to {max}"))
             }
             ConfigType::Boolean => {
                 (value.to_lowercase().parse::<bool>().is_ok(), "true or false".to_owned())
@@ -198,7 +216,8 @@ impl StoredSetting {
             ConfigType::Double => (value.parse::<f64>().is_ok(), "a number".to_owned()),
             ConfigType::String | ConfigType::List => return None,
         };
-        (!is_valid).then_some(expected)
+
+        if is_valid { None } else { Some(expected) }
     }
 }
 

@@ -64,15 +64,13 @@ impl ClientTelemetry {
     /// # Errors
     /// The payload is malformed, or its metrics would take too much memory.
     pub fn metrics(&self) -> Result<Metrics, PayloadError> {
-        let labels = MetricLabels::default().with("client_id", &self.client_id);
-        let all = otlp::decode(
-            &self.payload,
-            &labels.with("client_instance_id", self.client_instance_id),
-        )?;
-        Ok(all
-            .into_iter()
-            .filter(|metric| otlp::is_requested(&metric.name, &self.requested))
-            .collect())
+        let labels = MetricLabels::default()
+            .with("client_id", &self.client_id)
+            .with("client_instance_id", self.client_instance_id);
+        let all = otlp::decode(&self.payload, &labels)?;
+        let requested =
+            all.into_iter().filter(|metric| otlp::is_requested(&metric.name, &self.requested));
+        Ok(requested.collect())
     }
 }
 
@@ -98,6 +96,7 @@ const METRIC_PREFIXES: Custom<Vec<String>> = Custom {
     format: |prefixes| prefixes.join(","),
     expected: "a list of prefixes",
 };
+
 const CLIENT_PATTERNS: Custom<Vec<(String, Regex)>> = Custom {
     config_type: ConfigType::List,
     parse: |list| list_items(list).map(parse_client_pattern).collect(),
@@ -108,6 +107,7 @@ const CLIENT_PATTERNS: Custom<Vec<(String, Regex)>> = Custom {
     expected: "a list of SELECTOR=PATTERN, with the selectors client_instance_id, client_id, \
         client_software_name, client_software_version, client_source_address, client_source_port",
 };
+
 const CLIENT_SELECTORS: [&str; 6] = [
     "client_instance_id",
     "client_id",
@@ -118,9 +118,12 @@ const CLIENT_SELECTORS: [&str; 6] = [
 ];
 
 fn parse_client_pattern(item: &str) -> Option<(String, Regex)> {
-    let (selector, pattern) =
-        item.split_once('=').filter(|(selector, _)| CLIENT_SELECTORS.contains(&selector.trim()))?;
-    Some((selector.trim().to_owned(), compile_pattern(pattern.trim()).ok()?))
+    let (selector, pattern) = item.split_once('=')?;
+    let selector = selector.trim();
+    if !CLIENT_SELECTORS.contains(&selector) {
+        return None;
+    }
+    Some((selector.to_owned(), compile_pattern(pattern.trim()).ok()?))
 }
 
 /// What all matching resources ask of one client.
@@ -141,10 +144,11 @@ impl ClientSubscription {
 impl TelemetrySubscriptions {
     pub(super) fn replace(&mut self, name: &str, values: &SettingValues) {
         let mut resource = SubscriptionResource::default();
+        let is_valid =
+            values.iter().all(|(key, value)| resource.set_value(key, value) == Some(Ok(())));
+
         // A resource with an invalid value matches no client.
-        if !values.is_empty()
-            && values.iter().all(|(key, value)| resource.set_value(key, value) == Some(Ok(())))
-        {
+        if is_valid && !values.is_empty() {
             self.0.insert(name.to_owned(), resource);
         } else {
             self.0.remove(name);
@@ -158,15 +162,16 @@ impl TelemetrySubscriptions {
         };
         let applies = |resource: &&SubscriptionResource| resource.patterns.iter().all(matches);
         let resources: Vec<_> = self.0.values().filter(applies).collect();
+
         let interval =
             resources.iter().map(|resource| resource.interval).min().unwrap_or(DEFAULT_INTERVAL);
         let metrics: BTreeSet<String> =
             resources.iter().flat_map(|resource| resource.metrics.clone()).collect();
         let metrics =
             if metrics.contains("*") { vec!["*".to_owned()] } else { Vec::from_iter(metrics) };
-        let id =
-            crc32c::crc32c(format!("{},{}", interval.as_millis(), metrics.join(",")).as_bytes())
-                .cast_signed();
+
+        let content = format!("{},{}", interval.as_millis(), metrics.join(","));
+        let id = crc32c::crc32c(content.as_bytes()).cast_signed();
         ClientSubscription { id, metrics, interval }
     }
 }

@@ -19,9 +19,11 @@ settings! {
     /// Whether share groups can use this topic for dead letters.
     "errors.deadletterqueue.group.enable" takes_dead_letters: bool = false, BOOLEAN;
     /// The throttled replicas, as a list of PARTITION:BROKER, or * for all.
-    "follower.replication.throttled.replicas" throttled_followers: String = String::new(), THROTTLED_REPLICAS;
+    "follower.replication.throttled.replicas" throttled_followers: String =
+        String::new(), THROTTLED_REPLICAS;
     /// The throttled replicas, as a list of PARTITION:BROKER, or * for all.
-    "leader.replication.throttled.replicas" throttled_leaders: String = String::new(), THROTTLED_REPLICAS;
+    "leader.replication.throttled.replicas" throttled_leaders: String =
+        String::new(), THROTTLED_REPLICAS;
 }
 
 const THROTTLED_REPLICAS: Custom<String> = Custom {
@@ -45,6 +47,7 @@ impl ThrottledReplicas {
         if value.trim() == "*" {
             return Some(Self::All);
         }
+
         let parse = |item: &str| {
             let (partition, broker) = item.split_once(':')?;
             Some((partition.parse().ok()?, broker.parse().ok()?))

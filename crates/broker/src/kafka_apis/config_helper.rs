@@ -12,7 +12,7 @@ use milena_storage::LogConfig;
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::configs::{
-    BOUNDED_SHARE_SETTINGS, BrokerConfig, ConfigSnapshot, GroupSetting, LOG_LEVELS,
+    BOUNDED_SHARE_SETTINGS, BrokerConfig, ConfigSnapshot, GroupSetting, LOG_LEVELS, SettingDefault,
     SettingResource, SettingScope, SettingValues, UpdateMode, is_secret_setting,
     warn_of_ignored_settings,
 };
@@ -236,7 +236,7 @@ fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
 }
 
 fn own_defaults(scope: SettingScope) -> impl Iterator<Item = Entry> {
-    scope.defaults().into_iter().map(|(name, default, doc)| Entry {
+    scope.defaults().into_iter().map(|SettingDefault { name, default, doc }| Entry {
         value: Some(default.text),
         ..without_value(name, default.config_type, doc)
     })
