@@ -1,4 +1,5 @@
-//! [`ClientInstances`]: the clients that push metrics (KIP-714), and when each may send again. Kafka: `ClientMetricsManager`.
+//! [`ClientInstances`]: the clients that push metrics (KIP-714), and when each may send again.
+//! Kafka: `ClientMetricsManager`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,6 +42,7 @@ impl ClientInstances {
         if id.is_zero() {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         if self.instances.len() >= INSTANCES_MAX
             && !self.instances.contains_key(&id)
             && let Some((&first, _)) =
@@ -48,10 +50,12 @@ impl ClientInstances {
         {
             self.instances.remove(&first);
         }
+
         let instance = self.instances.entry(id).or_default();
         if instance.has_terminated {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         if instance.subscription_id != subscription.id {
             *instance = ClientInstance { subscription_id: subscription.id, ..Default::default() };
         }
@@ -69,6 +73,7 @@ impl ClientInstances {
         if now < instance.next_subscribe_at {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
+
         // The first push may come early, because clients add a jitter.
         instance.next_subscribe_at = now + subscription.interval;
         instance.next_push_at = now;
@@ -87,6 +92,7 @@ impl ClientInstances {
         if now < instance.next_push_at && !request.terminating {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
+
         // After the next two errors, the client subscribes again at once.
         instance.next_subscribe_at = now;
         instance.next_push_at = now + subscription.interval;
@@ -94,6 +100,7 @@ impl ClientInstances {
             self.unknown_subscriptions += 1;
             return Err(ErrorCode::UNKNOWN_SUBSCRIPTION_ID);
         }
+
         let codec = Compression::from_id(request.compression_type.into());
         let codec = codec.map_err(|_| ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)?;
         instance.next_subscribe_at = instance.next_push_at;

@@ -126,6 +126,7 @@ impl RequestMetrics {
         errors: &BTreeMap<ErrorCode, u64>,
     ) {
         let bucket = BUCKETS_MS.partition_point(|limit| *limit < time.as_secs_f64() * 1e3);
+
         let mut apis = self.0.lock();
         let counts = apis.entry(api).or_default();
         *counts.by_version.entry(version).or_default() += 1;
@@ -151,6 +152,7 @@ impl RequestMetrics {
                     "Error codes in responses, including NONE.",
                 );
             }
+
             let name = "TotalTimeMs";
             let help = "Milliseconds from a request until its response is ready.";
             let mut requests = 0.0;
