@@ -81,8 +81,10 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
 
 fn response(joined: JoinedGeneration, version: i16) -> JoinGroupResponse {
     let protocol = joined.protocol;
-    let members = joined.members.into_iter().map(|(member_id, group_instance_id, metadata)| {
-        JoinGroupResponseMember { member_id, group_instance_id, metadata }
+    let members = joined.members.into_iter().map(|member| JoinGroupResponseMember {
+        member_id: member.member_id,
+        group_instance_id: member.instance_id,
+        metadata: member.metadata,
     });
     JoinGroupResponse {
         generation_id: joined.generation,

@@ -15,7 +15,7 @@ use milena_security::acl::AclOperation;
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
-use crate::coordinator::group::MemberInGeneration;
+use crate::coordinator::group::{MemberInGeneration, OffsetToCommit};
 use crate::faults::journal::{JournalPartition, JournalRecorder};
 use crate::metadata_cache::TopicMetadata;
 use crate::network::{CloseReason, Reply};
@@ -113,7 +113,7 @@ impl PendingJournalCommit {
     pub(super) fn new(
         context: &RequestContext,
         committer: &MemberInGeneration,
-        offsets: &[(String, i32, OffsetCommitValue)],
+        offsets: &[OffsetToCommit],
     ) -> Self {
         let Some(recorder) = context.recorder() else { return Self::default() };
         Self {
@@ -121,7 +121,7 @@ impl PendingJournalCommit {
             group: committer.group_id.clone(),
             is_by_member: !committer.member_id.is_empty() || context.api == ApiKey::TxnOffsetCommit,
             is_transactional: context.api == ApiKey::TxnOffsetCommit,
-            offsets: each(offsets, |(_, number, value)| {
+            offsets: each(offsets, |OffsetToCommit { partition: number, value, .. }| {
                 (JournalPartition { topic: value.topic_id, number: *number }, value.offset)
             }),
         }
@@ -155,7 +155,7 @@ pub(super) fn accept_offset(
     topic: &Result<Arc<TopicMetadata>, ErrorCode>,
     partition: i32,
     offset: OffsetCommitValue,
-    accepted: &mut Vec<(String, i32, OffsetCommitValue)>,
+    accepted: &mut Vec<OffsetToCommit>,
 ) -> ErrorCode {
     match topic {
         Err(error) => *error,
@@ -169,7 +169,11 @@ pub(super) fn accept_offset(
                 commit_timestamp: context.broker.clock.now_ms(),
                 ..offset
             };
-            accepted.push((topic.name.to_string(), partition, offset));
+            accepted.push(OffsetToCommit {
+                topic: topic.name.to_string(),
+                partition,
+                value: offset,
+            });
             ErrorCode::NONE
         }
     }

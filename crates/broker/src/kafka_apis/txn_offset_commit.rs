@@ -14,7 +14,7 @@ use milena_security::acl::AclOperation;
 use super::offset_commit::{PendingJournalCommit, accept_offset, is_for_coordinator, known_topic};
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
-use crate::coordinator::group::MemberInGeneration;
+use crate::coordinator::group::{MemberInGeneration, OffsetToCommit};
 use crate::coordinator::runtime::{ProducerInstance, TransactionalWrite};
 use crate::metadata_cache::OFFSETS_TOPIC;
 use crate::node::transactions::Verification;
@@ -72,7 +72,7 @@ async fn handle(
 async fn commit(
     context: &RequestContext,
     request: TxnOffsetCommitRequest,
-    offsets: Vec<(String, i32, OffsetCommitValue)>,
+    offsets: Vec<OffsetToCommit>,
 ) -> Result<(), ErrorCode> {
     if request.group_id.is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);

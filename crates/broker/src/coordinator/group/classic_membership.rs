@@ -28,33 +28,36 @@ pub(super) fn check_join(
 ) -> Result<(), ErrorCode> {
     let config = &context.config.broker;
     let session_timeouts = config.min_session_timeout..=config.max_session_timeout;
-    let error = if join.group_id.is_empty() {
-        ErrorCode::INVALID_GROUP_ID
-    } else if !session_timeouts.contains(&join.session_timeout) {
-        ErrorCode::INVALID_SESSION_TIMEOUT
-    } else if !context.state.groups.contains_key(&join.group_id)
-        && context.state.bytes > MAX_STATE_BYTES
-    {
+    if join.group_id.is_empty() {
+        return Err(ErrorCode::INVALID_GROUP_ID);
+    }
+    if !session_timeouts.contains(&join.session_timeout) {
+        return Err(ErrorCode::INVALID_SESSION_TIMEOUT);
+    }
+
+    let is_new_group = !context.state.groups.contains_key(&join.group_id);
+    if is_new_group && context.state.bytes > MAX_STATE_BYTES {
         // The next cleanup removes groups without offsets and members, and makes room.
-        ErrorCode::GROUP_MAX_SIZE_REACHED
-    } else if held_bytes(join) > MAX_MEMBER_BYTES {
+        return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
+    }
+
+    let bytes = held_bytes(join);
+    if bytes > MAX_MEMBER_BYTES {
         let group = &join.group_id;
-        let bytes = held_bytes(join);
         tracing::debug!(
             group,
             bytes,
             limit = MAX_MEMBER_BYTES,
             "JoinGroup refused: the member's metadata is too large"
         );
-        ErrorCode::GROUP_MAX_SIZE_REACHED
-    } else if !context.transient.memory.has_room(held_bytes(join)) {
+        return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
+    }
+    if !context.transient.memory.has_room(bytes) {
         // The client retries this error, and there may be room by then.
         schedule_silent_member_removal(context);
-        ErrorCode::COORDINATOR_NOT_AVAILABLE
-    } else {
-        return Ok(());
-    };
-    Err(error)
+        return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    }
+    Ok(())
 }
 
 /// Handles a JoinGroup that has passed [`check_join`]. `new_id` is an unused member id.
@@ -67,22 +70,23 @@ pub(super) fn join(
     let config = &context.config.broker;
     let now = context.now;
     let group_id = join.group_id.clone();
+
     let is_stored =
         context.state.groups.get(&group_id).is_some_and(|group| group.consumer.is_none());
-    if !join.member_id.is_empty()
-        && !is_stored
-        && !context.transient.classic.contains_key(&group_id)
-    {
+    let group_exists = is_stored || context.transient.classic.contains_key(&group_id);
+    if !join.member_id.is_empty() && !group_exists {
         return context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
     }
+
     let group = group_of(context, &group_id);
     let instance_id = join.instance_id.clone();
     group.handle_join(to, join, new_id.clone(), config, now);
-    if let Some(instance_id) =
-        instance_id.filter(|instance| group.has_unwritten_id(instance, &new_id))
+    if let Some(instance_id) = instance_id
+        && group.has_unwritten_id(&instance_id, &new_id)
     {
         write_member_id(context, &group_id, &instance_id, new_id);
     }
+
     complete_operation(context, &group_id);
 }
 
@@ -100,10 +104,12 @@ fn write_member_id(
         .iter_mut()
         .find(|member| member.group_instance_id.as_deref() == Some(instance_id));
     let Some(member) = member else { return };
+
     if record.leader.as_ref() == Some(&member.member_id) {
         record.leader = Some(new_id.clone());
     }
     member.member_id.clone_from(&new_id);
+
     context.write(GroupRecord::classic(group_id, Some(record)));
     let group_id = group_id.to_owned();
     context.after_write(move |context, outcome| {
@@ -121,6 +127,7 @@ pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncResult>, sy
     let now = context.now;
     let bytes = sync.assignments.iter().map(|(_, assignment)| assignment.len()).sum();
     let has_room = context.transient.memory.has_room(bytes);
+
     match context.transient.classic.get_mut(&sync.group_id) {
         None => context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID)),
         // Kafka answers the same when the group's record is too large.
@@ -146,18 +153,19 @@ pub(super) fn leave(
         Some(group) => leaving.iter().map(|leaving| group.handle_leave(leaving, now)).collect(),
         None => leaving.iter().map(|_| Err(ErrorCode::UNKNOWN_MEMBER_ID)).collect(),
     };
+
     // A group whose only member leaves before it has joined is not in the log yet. It remains as an
     // empty group.
-    if !context.state.groups.contains_key(group_id)
-        && context
-            .transient
-            .classic
-            .get(group_id)
-            .is_some_and(|group| group.is_unused() && group.generation() == 0)
+    let is_in_log = context.state.groups.contains_key(group_id);
+    if !is_in_log
+        && let Some(group) = context.transient.classic.get(group_id)
+        && group.is_unused()
+        && group.generation() == 0
         && let Some(record) = GroupState::default().placeholder(group_id)
     {
         context.write(record);
     }
+
     complete_operation(context, group_id);
     responses
 }
@@ -185,11 +193,15 @@ pub(super) fn check_commit(
 
 /// Restores the members of all groups after the partition was loaded.
 pub(super) fn load(context: &mut GroupContext<'_>) {
-    let with_members = |(id, group): (&String, &GroupState)| {
-        group.classic.as_ref().is_some_and(|group| !group.members.is_empty()).then(|| id.clone())
+    let has_members = |group: &GroupState| {
+        group.classic.as_ref().is_some_and(|record| !record.members.is_empty())
     };
-    let ids: Vec<String> = context.state.groups.iter().filter_map(with_members).collect();
-    ids.iter().for_each(|id| restore(context, id));
+    let with_members = context.state.groups.iter().filter(|(_, group)| has_members(group));
+    let ids: Vec<String> = with_members.map(|(id, _)| id.clone()).collect();
+
+    for id in &ids {
+        restore(context, id);
+    }
 }
 
 /// Restores the members of a group from its record.
@@ -220,10 +232,10 @@ pub(super) fn handle_timeout(context: &mut GroupContext<'_>, group_id: &str) {
 /// Schedules the removal of silent members, because the memory for members is full. It checks all
 /// groups, so it runs at most once per [`SILENT_CHECK_INTERVAL`].
 fn schedule_silent_member_removal(context: &mut GroupContext<'_>) {
-    let at = context
-        .transient
-        .silent_removed_at
-        .map_or(context.now, |last| last + SILENT_CHECK_INTERVAL);
+    let at = match context.transient.silent_removed_at {
+        Some(last) => last + SILENT_CHECK_INTERVAL,
+        None => context.now,
+    };
     context.set_timer(GroupTimer::SilentMembers, at.max(context.now));
 }
 
@@ -231,7 +243,9 @@ fn schedule_silent_member_removal(context: &mut GroupContext<'_>) {
 pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
     context.transient.silent_removed_at = Some(context.now);
     context.allow_several_batches();
+
     let mut ids: Vec<String> = context.transient.classic.keys().cloned().collect();
+
     // Sort the ids, because the simulation needs the same order of records in each run.
     ids.sort_unstable();
     for id in ids {
@@ -262,16 +276,18 @@ fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
     let pending_write = group.take_pending_write();
     let next = group.next_timeout();
     let is_unused = group.is_unused();
+
     if let Some(pending_write) = pending_write {
         let record = group.record(context.now_ms);
         context.write(GroupRecord::classic(group_id, Some(record)));
         let group_id = group_id.to_owned();
         context.after_write(move |context, outcome| {
-            complete_write(context, &group_id, pending_write, outcome)
+            complete_write(context, &group_id, pending_write, outcome);
         });
     } else if is_unused && !has_members_in_log(context, group_id) {
         context.transient.classic.remove(group_id);
     }
+
     send_responses(context, responses);
     set_timer(context, group_id, next);
 }
@@ -289,6 +305,7 @@ fn complete_write(
     let responses = group.take_responses();
     let next = group.next_timeout();
     let is_unused = group.is_unused();
+
     match outcome {
         Ok(()) if is_unused => {
             context.transient.classic.remove(group_id);
@@ -303,6 +320,7 @@ fn complete_write(
             }
         }
     }
+
     send_responses(context, responses);
     set_timer(context, group_id, next);
 }

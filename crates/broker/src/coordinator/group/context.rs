@@ -1,5 +1,5 @@
-//! [`GroupContext`]: what an operation on the groups of one partition of `__consumer_offsets` can read and
-//! change.
+//! [`GroupContext`]: what an operation on the groups of one partition of `__consumer_offsets` can
+//! read and change.
 
 use foldhash::HashMap;
 use tokio::time::Instant;

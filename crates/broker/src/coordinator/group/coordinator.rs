@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use milena_protocol::ErrorCode;
+use milena_protocol::messages::ConsumerGroupHeartbeatResponse;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
-use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
 
 use super::classic::{
     JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult,
@@ -12,7 +12,7 @@ use super::classic::{
 use super::consumer_membership::{self, ConsumerHeartbeat};
 use super::context::{GroupContext, GroupShard};
 use super::description::{GroupDescription, GroupListing};
-use super::offsets::{self, FetchedOffsets, TopicPartitions};
+use super::offsets::{self, FetchedOffsets, OffsetToCommit, TopicPartitions};
 use super::{listing, membership};
 use crate::coordinator::runtime::{
     CoordinatorRuntime, OperationKey, PendingResponse, Responder, RuntimeDeps, TransactionalWrite,
@@ -72,7 +72,7 @@ impl GroupCoordinator {
     pub(crate) async fn heartbeat(&self, member: MemberInGeneration) -> PendingResponse<()> {
         let key = OperationKey::Shared(member.group_id.clone());
         self.submit_to_named_group(key, move |context, to| {
-            membership::heartbeat(context, to, &member)
+            membership::heartbeat(context, to, &member);
         })
         .await
     }
@@ -97,7 +97,7 @@ impl GroupCoordinator {
         let key = OperationKey::Exclusive(heartbeat.request.group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| {
-                consumer_membership::heartbeat(context, to, &heartbeat)
+                consumer_membership::heartbeat(context, to, &heartbeat);
             })
             .await
     }
@@ -108,17 +108,21 @@ impl GroupCoordinator {
     ) -> PendingResponse<DescribedGroup> {
         let key = OperationKey::Shared(group_id.clone());
         self.submit_to_named_group(key, |context, to| {
-            consumer_membership::describe(context, to, group_id)
+            consumer_membership::describe(context, to, group_id);
         })
         .await
     }
 
     /// Runs an operation of `share_members` or `share_state`.
-    pub(crate) async fn submit_to_share_group<T: Send + 'static>(
+    pub(crate) async fn submit_to_share_group<T, F>(
         &self,
         group_id: &str,
-        operation: impl FnOnce(&mut GroupContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
-    ) -> PendingResponse<T> {
+        operation: F,
+    ) -> PendingResponse<T>
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut GroupContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
+    {
         let group_id = group_id.to_owned();
         let key = OperationKey::Exclusive(group_id.clone());
         self.runtime
@@ -129,11 +133,11 @@ impl GroupCoordinator {
             .await
     }
 
-    /// Commits offsets, given by topic and partition, if `committer` is allowed to.
+    /// Commits offsets, if `committer` is allowed to.
     pub(crate) async fn commit(
         &self,
         committer: MemberInGeneration,
-        offsets: Vec<(String, i32, OffsetCommitValue)>,
+        offsets: Vec<OffsetToCommit>,
         transaction: Option<TransactionalWrite>,
     ) -> PendingResponse<()> {
         let key = OperationKey::Shared(committer.group_id.clone());

@@ -46,15 +46,23 @@ pub(super) fn clean_up(context: &mut GroupContext<'_>, cleanup: Cleanup, after: 
         if checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
             break;
         }
-        records.extend(lost_offsets(context, cleanup, group_id, &context.state.groups[group_id]));
+        records.extend(cleanup_records(
+            context,
+            cleanup,
+            group_id,
+            &context.state.groups[group_id],
+        ));
         checked_groups += 1;
         last = Some(group_id);
     }
-    if checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE {
+
+    let is_cut_short = checked_groups == GROUPS_AT_ONCE || records.len() >= RECORDS_AT_ONCE;
+    if is_cut_short {
         context.set_timer(GroupTimer::Cleanup(cleanup, last.cloned()), context.now);
     } else if cleanup == Cleanup::Expiry {
         schedule_offset_expiry(context);
     }
+
     if records.is_empty() {
         return;
     }
@@ -68,7 +76,7 @@ pub(super) fn clean_up(context: &mut GroupContext<'_>, cleanup: Cleanup, after: 
 }
 
 /// Returns the records that a cleanup writes for one group: mostly tombstones.
-fn lost_offsets(
+fn cleanup_records(
     context: &GroupContext<'_>,
     cleanup: Cleanup,
     group_id: &str,
@@ -81,9 +89,10 @@ fn lost_offsets(
         Cleanup::DeletedTopics => Retention::Never,
         Cleanup::Expiry => Retention::of(group, is_live),
     };
+
     let pending = context.state.pending.partitions(group_id);
     let mut records = Vec::new();
-    let mut stays = !pending.is_empty();
+    let mut has_offsets_left = !pending.is_empty();
     for (topic, partitions) in &group.offsets {
         for (partition, offset) in partitions {
             // Skip an offset that a transaction is about to commit. A record for this partition
@@ -91,6 +100,7 @@ fn lost_offsets(
             if !pending.is_empty() && pending.contains(&(topic.clone(), *partition)) {
                 continue;
             }
+
             let key = || OffsetCommitKey {
                 group: group_id.to_owned(),
                 topic: topic.clone(),
@@ -101,22 +111,25 @@ fn lost_offsets(
                 records.push(GroupRecord::Offset(key(), None));
                 continue;
             }
-            stays = true;
+
+            has_offsets_left = true;
             if offset.topic_id.is_zero()
                 && offset.expire_timestamp < 0
                 && let Some(existing) = context.cluster.topics.get(topic)
             {
-                // An earlier version wrote this offset without a topic id. Add the id, so that a
-                // later topic of the same name does not inherit the offset. The record of an offset
-                // with an expiry time has no room for an id.
+                // Versions 0 to 3 of Kafka's record have no topic id, so a log that Kafka wrote can
+                // have such offsets. Add the id, so that a later topic of the same name does not
+                // inherit the offset. The record of an offset with an expiry time has no room for
+                // an id.
                 let offset = OffsetCommitValue { topic_id: existing.id, ..offset.clone() };
                 records.push(GroupRecord::Offset(key(), Some(offset)));
             }
         }
     }
-    if cleanup == Cleanup::Expiry && !stays && !is_live {
+
+    if cleanup == Cleanup::Expiry && !has_offsets_left && !is_live {
         records.extend(group.tombstones(group_id));
-    } else if !stays {
+    } else if !has_offsets_left {
         records.extend(group.placeholder(group_id));
     }
     records
@@ -151,6 +164,7 @@ impl Retention {
         if let Some(consumer) = &group.consumer {
             return Self::FromCommitUnless(consumer.subscribed_topics().cloned().collect());
         }
+
         match &group.classic {
             None if has_members => Self::Never,
             None => Self::FromCommit,
@@ -177,6 +191,7 @@ impl Retention {
             Self::Since(at) => offset.commit_timestamp.max(*at),
             Self::FromCommit | Self::FromCommitUnless(_) => offset.commit_timestamp,
         };
+
         match offset.expire_timestamp {
             ..0 => since <= now_ms.saturating_sub(retention_ms),
             expires_at => expires_at <= now_ms,

@@ -29,12 +29,14 @@ pub(super) fn list(context: &mut GroupContext<'_>, to: Responder<Vec<GroupListin
             protocol_type: protocol_type(group),
         }
     });
+
     let live_classic = context.transient.classic.iter().map(|(id, group)| GroupListing {
         group_id: id.clone(),
         group_type: CLASSIC,
         state: group.state_name(),
         protocol_type: group.protocol_type().to_owned(),
     });
+
     let mut groups: Vec<GroupListing> = stored.chain(live_classic).collect();
     groups.sort_unstable_by(|a, b| a.group_id.cmp(&b.group_id));
     context.respond(to, Ok(groups));

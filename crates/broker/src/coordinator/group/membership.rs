@@ -21,6 +21,7 @@ pub(super) fn join(
     if let Err(error) = classic_membership::check_join(context, &join) {
         return context.respond(to, Err(error));
     }
+
     match context.state.consumer(&join.group_id) {
         None if context.state.share(&join.group_id).is_some() => {
             context.respond(to, Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));

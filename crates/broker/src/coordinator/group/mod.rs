@@ -39,4 +39,4 @@ pub(crate) use consumer_membership::{
 pub(crate) use consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded, encode_embedded};
 pub(crate) use coordinator::GroupCoordinator;
 pub(crate) use description::GroupDescription;
-pub(crate) use offsets::FetchedOffsets;
+pub(crate) use offsets::{FetchedOffsets, OffsetToCommit};

@@ -10,7 +10,7 @@ use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, topics_of};
 use super::context::GroupContext;
 use super::expiry::is_of_existing_topic;
 use super::records::GroupRecord;
-use super::state::{GroupOffsets, GroupState, MAX_STATE_BYTES, new_offset_bytes};
+use super::state::{GroupOffsets, GroupShardState, GroupState, MAX_STATE_BYTES, new_offset_bytes};
 use super::{classic_membership, consumer_membership};
 use crate::coordinator::runtime::{Responder, TransactionalWrite, TxnMarker, warn_of_full_memory};
 
@@ -31,73 +31,104 @@ pub(crate) struct FetchedOffsets {
     pub(crate) unstable: BTreeSet<(String, i32)>,
 }
 
+/// One offset of a commit.
+#[derive(Debug)]
+pub(crate) struct OffsetToCommit {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) value: OffsetCommitValue,
+}
+
 /// Commits offsets, if `committer` is allowed to.
 pub(super) fn commit(
     context: &mut GroupContext<'_>,
     to: Responder<()>,
     committer: &MemberInGeneration,
-    offsets: Vec<(String, i32, OffsetCommitValue)>,
+    offsets: Vec<OffsetToCommit>,
     transaction: Option<TransactionalWrite>,
 ) {
     let group = &committer.group_id;
-    // An offset with larger metadata counts as new. Otherwise a client could use 20 times the
-    // memory limit by replacing offsets.
-    let is_new = |(topic, partition, offset): &&(String, i32, OffsetCommitValue)| {
-        let before = context.state.offset(group, topic, *partition);
-        before.is_none_or(|before| {
-            offset.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES)
-        })
-    };
-    // A transaction needs memory even to replace existing offsets. It gets a reserve, so that new
-    // groups cannot stop a running application.
-    let reserve =
-        if offsets.iter().any(|offset| is_new(&offset)) { 0 } else { MAX_STATE_BYTES / 4 };
-    let added = offsets.iter().filter(|offset| transaction.is_some() || is_new(offset));
-    let new_bytes: usize =
-        added.map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
-    let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES + reserve;
-    let has_no_epoch = match context.state.consumer(group) {
+    let is_transactional = transaction.is_some();
+    if let Err(error) = check_committer(context, committer, &offsets, is_transactional) {
+        return context.respond(to, Err(error));
+    }
+    if !has_room_for(context.state, group, &offsets, is_transactional) {
+        warn_of_full_memory(group, MAX_STATE_BYTES, "no room for more committed offsets");
+        return context.respond(to, Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
+    }
+
+    for OffsetToCommit { topic, partition, value } in offsets {
+        // If the topic was deleted since the request was checked, the commit counts as earlier
+        // than that deletion.
+        if is_of_existing_topic(context.cluster, &topic, &value) {
+            let key = OffsetCommitKey { group: group.clone(), topic, partition };
+            context.write(GroupRecord::Offset(key, Some(value)));
+        }
+    }
+    if let Some(transaction) = transaction {
+        context.write_for_transaction(transaction);
+    }
+
+    // Offsets are independent of each other, so they need not be in one batch.
+    context.allow_several_batches();
+    context.respond(to, Ok(()));
+}
+
+fn check_committer(
+    context: &mut GroupContext<'_>,
+    committer: &MemberInGeneration,
+    offsets: &[OffsetToCommit],
+    is_transactional: bool,
+) -> Result<(), ErrorCode> {
+    let group_id = &committer.group_id;
+    let consumer_group = context.state.consumer(group_id);
+    let has_no_epoch = match consumer_group {
         Some(_) => committer.generation == -1,
         None => committer.generation < 0,
     };
     let has_no_member =
         has_no_epoch && committer.member_id.is_empty() && committer.instance_id.is_none();
-    let checked = match context.state.consumer(group) {
-        None if context.state.share(group).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
+
+    match consumer_group {
+        None if context.state.share(group_id).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         // Producers from before KIP-447 send only the group id, so there is no member to check.
-        _ if transaction.is_some() && has_no_member => Ok(()),
+        _ if is_transactional && has_no_member => Ok(()),
         Some(group) => {
-            let partitions =
-                offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
+            let partitions = offsets.iter().map(|offset| (offset.value.topic_id, offset.partition));
             consumer_membership::check_commit(group, committer, partitions)
         }
         None => match classic_membership::check_commit(context, committer) {
             // A transactional commit is safe during a rebalance, because the next owner of the
             // partitions waits for the end of the transaction.
-            Err(ErrorCode::REBALANCE_IN_PROGRESS) if transaction.is_some() => Ok(()),
+            Err(ErrorCode::REBALANCE_IN_PROGRESS) if is_transactional => Ok(()),
             checked => checked,
         },
+    }
+}
+
+/// Whether the offsets fit into the memory limit of the shard.
+fn has_room_for(
+    state: &GroupShardState,
+    group_id: &str,
+    offsets: &[OffsetToCommit],
+    is_transactional: bool,
+) -> bool {
+    // An offset with larger metadata counts as new. Otherwise a client could use 20 times the
+    // memory limit by replacing offsets.
+    let is_new = |offset: &OffsetToCommit| {
+        let Some(before) = state.offset(group_id, &offset.topic, offset.partition) else {
+            return true;
+        };
+        offset.value.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES)
     };
-    if checked.is_ok() && is_full {
-        warn_of_full_memory(group, MAX_STATE_BYTES, "no room for more committed offsets");
-        return context.respond(to, Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE));
-    }
-    if checked.is_ok() {
-        for (topic, partition, offset) in offsets {
-            // If the topic was deleted since the request was checked, the commit counts as earlier
-            // than that deletion.
-            if is_of_existing_topic(context.cluster, &topic, &offset) {
-                let key = OffsetCommitKey { group: group.clone(), topic, partition };
-                context.write(GroupRecord::Offset(key, Some(offset)));
-            }
-        }
-        if let Some(transaction) = transaction {
-            context.write_for_transaction(transaction);
-        }
-        // Offsets are independent of each other, so they need not be in one batch.
-        context.allow_several_batches();
-    }
-    context.respond(to, checked);
+
+    // A transaction needs memory even to replace existing offsets. It gets a reserve, so that new
+    // groups cannot stop a running application.
+    let reserve = if offsets.iter().any(is_new) { 0 } else { MAX_STATE_BYTES / 4 };
+    let added = offsets.iter().filter(|offset| is_transactional || is_new(offset));
+    let new_bytes: usize =
+        added.map(|offset| new_offset_bytes(group_id, &offset.topic, &offset.value)).sum();
+    new_bytes == 0 || state.bytes + new_bytes <= MAX_STATE_BYTES + reserve
 }
 
 /// Commits or discards the offsets of a transaction.
@@ -118,11 +149,13 @@ pub(super) fn fetch(
 ) {
     let state = context.state;
     let cluster = context.cluster;
+
     if let (Some(group), Some((member_id, epoch))) = (state.consumer(group_id), member)
         && let Err(error) = consumer_membership::check_fetch(group, &member_id, epoch)
     {
         return context.respond(to, Err(error));
     }
+
     let mut found = GroupOffsets::new();
     let mut add = |topic: &String, partition: i32, offset: &OffsetCommitValue| {
         if is_of_existing_topic(cluster, topic, offset) {
@@ -140,13 +173,15 @@ pub(super) fn fetch(
             }
         }
         None => {
-            for (topic, partitions) in
-                state.groups.get(group_id).iter().flat_map(|group| &group.offsets)
-            {
-                partitions.iter().for_each(|(partition, offset)| add(topic, *partition, offset));
+            let group = state.groups.get(group_id);
+            for (topic, partitions) in group.iter().flat_map(|group| &group.offsets) {
+                for (partition, offset) in partitions {
+                    add(topic, *partition, offset);
+                }
             }
         }
     }
+
     let names = topics.into_iter().flatten().map(|(topic, _)| topic).chain(found.keys());
     let topic_ids =
         names.filter_map(|name| Some((name.clone(), cluster.topics.get(name)?.id))).collect();
@@ -169,6 +204,7 @@ pub(super) fn delete_offsets(
     if group.is_none() && classic.is_none() {
         return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
     }
+
     let subscribed: Option<BTreeSet<String>> = match classic.filter(|classic| !classic.is_empty()) {
         None => {
             let consumer = group.and_then(|group| group.consumer.as_ref());
@@ -179,6 +215,7 @@ pub(super) fn delete_offsets(
         }
         Some(_) => return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP)),
     };
+
     let pending = context.state.pending.partitions(group_id);
     let mut responses = BTreeMap::new();
     for (topic, partitions) in topics {
@@ -198,6 +235,7 @@ pub(super) fn delete_offsets(
         }
         responses.insert(topic, ErrorCode::NONE);
     }
+
     if let Some(record) = group.and_then(|group| group.placeholder(group_id)) {
         context.write(record);
     }
@@ -213,25 +251,27 @@ pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, gr
     {
         return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP));
     }
+
     let Some(group) = known else {
         // A group whose first member has only asked for its id is not in the log yet.
         let removed = context.transient.classic.remove(group_id);
         return context.respond(to, removed.map(drop).ok_or(ErrorCode::GROUP_ID_NOT_FOUND));
     };
+
     let mut deleted = context.state.pending.partitions(group_id);
     for (topic, partitions) in &group.offsets {
         deleted.extend(partitions.keys().map(|partition| (topic.clone(), *partition)));
     }
     for (topic, partition) in deleted {
-        context.write(GroupRecord::Offset(
-            OffsetCommitKey { group: group_id.to_owned(), topic, partition },
-            None,
-        ));
+        let key = OffsetCommitKey { group: group_id.to_owned(), topic, partition };
+        context.write(GroupRecord::Offset(key, None));
     }
+
     // These records must be the last: if a crash loses some of the tombstones, the group still
     // exists and can be deleted again.
     group.tombstones(group_id).for_each(|record| context.write(record));
     context.allow_several_batches();
+
     let deleted = group_id.to_owned();
     context.after_write(move |context, outcome| {
         if outcome.is_ok() {

@@ -69,6 +69,8 @@ impl CoordinatorRecord for GroupRecord {
             GroupMetadataKey::RECORD_TYPE => {
                 let key = GroupMetadataKey::decode(&mut key, KEY_VERSION)?;
                 let mut value: Option<GroupMetadataValue> = decode_value(value)?;
+
+                // Copy the bytes, because a slice would keep the whole batch in memory.
                 for member in value.iter_mut().flat_map(|value| &mut value.members) {
                     for kept in [&mut member.subscription, &mut member.assignment] {
                         *kept = Bytes::copy_from_slice(kept);
@@ -166,10 +168,8 @@ fn decode_consumer(
         }
         ConsumerGroupRegularExpressionKey::RECORD_TYPE => {
             let key = ConsumerGroupRegularExpressionKey::decode(key, KEY_VERSION)?;
-            (
-                key.group_id,
-                ConsumerGroupRecord::Pattern(key.regular_expression, decode_value(value)?),
-            )
+            let record = ConsumerGroupRecord::Pattern(key.regular_expression, decode_value(value)?);
+            (key.group_id, record)
         }
         _ => return Ok(None),
     };

@@ -47,7 +47,7 @@ impl CoordinatorShard for GroupShard {
                 consumer_membership::expire_member(context, group_id, member_id);
             }
             GroupTimer::TargetAssignment(group_id) => {
-                consumer_membership::update_target(context, &group_id)
+                consumer_membership::update_target(context, &group_id);
             }
             GroupTimer::SilentMembers => classic_membership::remove_silent_members(context),
             GroupTimer::Cleanup(cleanup, after) => expiry::clean_up(context, cleanup, after),

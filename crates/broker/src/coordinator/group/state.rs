@@ -110,12 +110,15 @@ impl GroupShardState {
     ) {
         let bytes = |offset: &OffsetCommitValue| new_offset_bytes(&key.group, &key.topic, offset);
         self.bytes += bytes(&offset);
-        self.bytes -=
-            self.pending.insert(producer_id, key.clone(), offset).as_ref().map_or(0, bytes);
+        if let Some(replaced) = self.pending.insert(producer_id, key.clone(), offset) {
+            self.bytes -= bytes(&replaced);
+        }
     }
 
     pub(super) fn replay_marker(&mut self, producer_id: i64, commit: bool) {
-        for (key, offset, is_committed) in self.pending.complete(producer_id, commit) {
+        for CompletedOffset { key, offset, is_committed } in
+            self.pending.complete(producer_id, commit)
+        {
             self.bytes -= new_offset_bytes(&key.group, &key.topic, &offset);
             if is_committed {
                 self.apply(GroupRecord::Offset(key, Some(offset)));
@@ -162,6 +165,7 @@ impl GroupShardState {
                         offsets.entry(key.topic).or_default()
                     }
                 };
+
                 let before = partitions.insert(key.partition, value);
                 self.bytes += bytes;
                 self.bytes -= before.as_ref().map_or(0, offset_bytes);
@@ -170,6 +174,7 @@ impl GroupShardState {
                 let Some(group) = self.groups.get_mut(&key.group) else { return };
                 let Some(partitions) = group.offsets.get_mut(&key.topic) else { return };
                 self.bytes -= partitions.remove(&key.partition).as_ref().map_or(0, offset_bytes);
+
                 if partitions.is_empty() {
                     group.offsets.remove(&key.topic);
                     self.bytes -= MAP_BYTES + key.topic.len();
@@ -192,6 +197,7 @@ impl GroupShardState {
         let before = bytes(part);
         change(part);
         let after = bytes(part);
+
         if after == 0 {
             *slot = None;
             self.remove_if_empty(group_id);
@@ -217,6 +223,7 @@ impl GroupShardState {
                 && group.share.is_none()
                 && group.offsets.is_empty()
         };
+
         if self.groups.get(group_id).is_some_and(is_empty) {
             self.groups.remove(group_id);
             self.sorted_ids.remove(group_id);
@@ -242,8 +249,19 @@ fn classic_bytes(group: &GroupMetadataValue) -> usize {
     members.sum()
 }
 
-/// Group, topic and partition.
-type OffsetKey = (String, String, i32);
+/// The order of the fields keeps the offsets of a group together in a sorted map.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct OffsetKey {
+    group: String,
+    topic: String,
+    partition: i32,
+}
+
+impl From<OffsetCommitKey> for OffsetKey {
+    fn from(key: OffsetCommitKey) -> Self {
+        Self { group: key.group, topic: key.topic, partition: key.partition }
+    }
+}
 
 /// The offsets of open transactions. Of all commits for a partition, the last one in the log wins,
 /// as it does in compaction.
@@ -264,6 +282,14 @@ struct PendingOffset {
     is_superseded: bool,
 }
 
+/// An offset whose transaction has ended.
+struct CompletedOffset {
+    key: OffsetCommitKey,
+    offset: OffsetCommitValue,
+    /// Whether it becomes the committed offset of its partition.
+    is_committed: bool,
+}
+
 impl PendingOffsets {
     /// Adds an offset. Returns the producer's earlier one for the partition.
     pub(super) fn insert(
@@ -272,8 +298,9 @@ impl PendingOffsets {
         key: OffsetCommitKey,
         offset: OffsetCommitValue,
     ) -> Option<OffsetCommitValue> {
-        let key = (key.group, key.topic, key.partition);
+        let key = OffsetKey::from(key);
         self.by_producer.entry(producer_id).or_default().insert(key.clone());
+
         let commits = self.commits.entry(key).or_default();
         let before = commits.extract_if(.., |pending| pending.producer_id == producer_id).next();
         commits.push(PendingOffset { producer_id, offset, is_superseded: false });
@@ -282,48 +309,50 @@ impl PendingOffsets {
 
     /// Notes a commit or a tombstone outside of transactions.
     pub(super) fn supersede(&mut self, key: &OffsetCommitKey) {
-        if !self.commits.is_empty()
-            && let Some(commits) =
-                self.commits.get_mut(&(key.group.clone(), key.topic.clone(), key.partition))
-        {
-            commits.iter_mut().for_each(|pending| pending.is_superseded = true);
+        if self.commits.is_empty() {
+            return;
+        }
+
+        let Some(commits) = self.commits.get_mut(&OffsetKey::from(key.clone())) else { return };
+        for pending in commits {
+            pending.is_superseded = true;
         }
     }
 
-    /// Removes the offsets of a transaction. Returns each with whether it is the committed offset
-    /// now.
-    pub(super) fn complete(
-        &mut self,
-        producer_id: i64,
-        commit: bool,
-    ) -> Vec<(OffsetCommitKey, OffsetCommitValue, bool)> {
+    /// Removes and returns the offsets of a transaction.
+    fn complete(&mut self, producer_id: i64, commit: bool) -> Vec<CompletedOffset> {
         let keys = self.by_producer.remove(&producer_id).unwrap_or_default();
         let remove = |key: OffsetKey| {
             let commits = self.commits.get_mut(&key)?;
             let position = commits.iter().position(|pending| pending.producer_id == producer_id)?;
             let removed = commits.remove(position);
-            commits[..position].iter_mut().for_each(|earlier| earlier.is_superseded |= commit);
+
+            // A transaction that committed the partition earlier in the log must not overwrite this
+            // offset when it ends later.
+            for earlier in &mut commits[..position] {
+                earlier.is_superseded |= commit;
+            }
             if commits.is_empty() {
                 self.commits.remove(&key);
             }
-            let (group, topic, partition) = key;
-            Some((
-                OffsetCommitKey { group, topic, partition },
-                removed.offset,
-                commit && !removed.is_superseded,
-            ))
+
+            let OffsetKey { group, topic, partition } = key;
+            Some(CompletedOffset {
+                key: OffsetCommitKey { group, topic, partition },
+                offset: removed.offset,
+                is_committed: commit && !removed.is_superseded,
+            })
         };
         keys.into_iter().filter_map(remove).collect()
     }
 
     /// Returns the topics and partitions for which a group has offsets in open transactions.
     pub(super) fn partitions(&self, group_id: &str) -> BTreeSet<(String, i32)> {
-        let keys = self
-            .commits
-            .range((group_id.to_owned(), String::new(), i32::MIN)..)
-            .map(|(key, _)| key);
-        keys.take_while(|(group, ..)| group == group_id)
-            .map(|(_, topic, partition)| (topic.clone(), *partition))
+        let first =
+            OffsetKey { group: group_id.to_owned(), topic: String::new(), partition: i32::MIN };
+        let keys = self.commits.range(first..).map(|(key, _)| key);
+        keys.take_while(|key| key.group == group_id)
+            .map(|key| (key.topic.clone(), key.partition))
             .collect()
     }
 }

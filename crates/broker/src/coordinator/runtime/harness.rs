@@ -88,6 +88,7 @@ where
         let state = self.compacted(false);
         assert_eq!(state, self.replayed.state);
         assert_eq!(state, self.compacted(true), "without tombstones");
+
         self.shard = LoadedShard::new(state, MAX_BATCH_BYTES);
         self.responses = DeferredResponses::new(self.log_end);
         self.run_alone(OperationKey::All, S::on_loaded);
@@ -132,6 +133,7 @@ where
             queue.extend(self.shard.blocking_work.drain(..).map(|work| work()));
             turns += 1;
         }
+
         self.run_timers();
         turns
     }
@@ -175,6 +177,7 @@ where
         if *self.shared_cluster != self.cluster {
             self.shared_cluster = Arc::new(self.cluster.clone());
         }
+
         let cluster = Arc::clone(&self.shared_cluster);
         let config = Arc::new(self.config.clone());
         Environment {
@@ -203,6 +206,7 @@ where
     fn write(&mut self, turn: Vec<Decision<S>>) {
         let writes_before = self.log.len();
         let environment = self.environment();
+
         for decision in turn {
             let key = decision.key.clone();
             let outcome = match (&decision.batches, self.refuses_with) {
@@ -215,16 +219,17 @@ where
                     Ok(())
                 }
             };
+
             if !self.is_stalled {
                 self.responses.advance_high_watermark(self.log_end);
             }
             let responses = self.shard.complete(decision, outcome, &environment);
             self.responses.add(&key, self.now + WRITE_TIMEOUT, responses);
         }
+
         let writes = self.log.len();
-        if writes > writes_before
-            && (writes <= EACH_COMPARED || writes.is_multiple_of(EACH_COMPARED))
-        {
+        let is_compared = writes <= EACH_COMPARED || writes.is_multiple_of(EACH_COMPARED);
+        if writes > writes_before && is_compared {
             assert_eq!(self.shard.state, self.replayed.state);
             assert_eq!(self.shard.state, self.compacted(false));
         } else if self.refuses_with.is_some() {
@@ -251,18 +256,21 @@ where
             batches().for_each(|batch| loading.replay(&batch).unwrap());
             return loading.state;
         }
+
         let mut last = BTreeMap::new();
         for (index, record) in self.records().into_iter().enumerate() {
             last.insert(record.key.unwrap(), (index, record.value));
         }
         let mut records: Vec<_> = last.into_iter().collect();
         records.sort_by_key(|(_, (index, _))| *index);
+
         let mut batch = BatchBuilder::new(Vec::new());
         for (key, (_, value)) in records {
             if value.is_some() || !without_tombstones {
                 batch.append(self.now_ms, Some(&key), value.as_deref(), &[]);
             }
         }
+
         if !batch.is_empty() {
             let batch =
                 RecordBatches::new(batch.seal(Seal::default()).into()).next().unwrap().unwrap();

@@ -1,5 +1,5 @@
-//! [`CoordinatorRuntime`]: runs the coordinators of an internal topic, one shard for each partition that this broker
-//! leads (Kafka: `CoordinatorRuntime`).
+//! [`CoordinatorRuntime`]: runs the coordinators of an internal topic, one shard for each partition
+//! that this broker leads (Kafka: `CoordinatorRuntime`).
 //!
 //! **Decide, write, then change the state; answer when the write is replicated.** An operation
 //! reads the state and returns the records to write. When they are in the log, `replay` applies

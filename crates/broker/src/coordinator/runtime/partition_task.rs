@@ -1,5 +1,5 @@
-//! [`PartitionTask`]: loads the coordinator of one partition (Kafka: `CoordinatorLoaderImpl`), and runs it until this broker is no longer
-//! the leader.
+//! [`PartitionTask`]: loads the coordinator of one partition (Kafka: `CoordinatorLoaderImpl`), and
+//! runs it until this broker is no longer the leader.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -88,6 +88,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         let waiter = Arc::new(Waiter::default());
         // Register before the high watermark is first read, so that no change is missed.
         let _registration = self.partition.register(&waiter, 0);
+
         let start = loaded.shard.decide(OperationKey::All, S::on_loaded, &self.environment());
         self.write(&mut loaded, vec![start]).await;
         self.status.send_replace(LoadStatus::Loaded);
@@ -101,20 +102,20 @@ impl<S: CoordinatorShard> PartitionTask<S> {
             if let Some(decision) = loaded.shard.run_timer(&environment) {
                 self.write(&mut loaded, vec![decision]).await;
             }
+
             if operations.is_empty() {
-                let next = loaded
-                    .shard
-                    .next_timer()
-                    .into_iter()
-                    .chain(loaded.responses.next_deadline())
-                    .min();
+                let deadlines = [loaded.shard.next_timer(), loaded.responses.next_deadline()];
+                let next = deadlines.into_iter().flatten().min();
                 tokio::select! {
                     biased;
                     _ = waiter.wait_for_changes(), if !loaded.responses.is_empty() => continue,
                     () = self.topics_deleted.notified() => {
                         let environment = self.environment();
-                        let decision =
-                            loaded.shard.decide(OperationKey::All, S::on_topics_deleted, &environment);
+                        let decision = loaded.shard.decide(
+                            OperationKey::All,
+                            S::on_topics_deleted,
+                            &environment,
+                        );
                         self.write(&mut loaded, vec![decision]).await;
                         continue;
                     }
@@ -127,6 +128,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                     () = sleep_until_some(next) => continue,
                 }
             }
+
             let turn = loaded.shard.run(&mut operations, &self.environment());
             self.write(&mut loaded, turn).await;
         }
@@ -135,16 +137,21 @@ impl<S: CoordinatorShard> PartitionTask<S> {
     async fn load(&self) -> Loaded<S> {
         loop {
             // This cannot fail, because the semaphore is never closed.
-            let turn = self.loading.clone().acquire_owned().await;
+            let permit = self.loading.clone().acquire_owned().await;
             let partition = Arc::clone(&self.partition);
             let loaded = blocking(move || {
-                let _turn = turn;
+                let _permit = permit;
                 let config = partition.log().log().lock().config().clone();
                 (load::<S>(&partition), config)
             });
+
             match loaded.await {
                 Ok((Ok((state, end)), config)) => {
-                    tracing::debug!(partition = %self.partition.name(), self.led_since, "coordinating");
+                    tracing::debug!(
+                        partition = %self.partition.name(),
+                        self.led_since,
+                        "coordinating"
+                    );
                     let bytes = |setting| usize::try_from(setting).unwrap_or(0);
                     return Loaded {
                         shard: LoadedShard::new(state, bytes(config.max_message_bytes)),
@@ -155,8 +162,12 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 Ok((Err(error), _)) => {
                     self.status.send_replace(LoadStatus::Failed);
                     let partition = self.partition.name();
-                    tracing::error!(%partition, %error, "cannot load the coordinator's partition; its groups or transactions are \
-                        unavailable, and loading is retried");
+                    tracing::error!(
+                        %partition,
+                        %error,
+                        "cannot load the coordinator's partition; its groups or transactions are \
+                         unavailable, and loading is retried"
+                    );
                     sleep(RELOAD_BACKOFF).await;
                 }
                 // The broker is shutting down, and aborts this task.
@@ -197,6 +208,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
             } else {
                 self.append(records, check).await.map(Some)
             };
+
             let environment = self.environment();
             let deadline = environment.now + self.deps.write_timeout;
             loaded.responses.advance_high_watermark(self.current_high_watermark());
@@ -212,6 +224,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 loaded.responses.add(&key, deadline, responses);
             }
         }
+
         if !loaded.shard.blocking_work.is_empty() {
             self.start_blocking_work(std::mem::take(&mut loaded.shard.blocking_work));
         }
@@ -248,6 +261,7 @@ impl<S: CoordinatorShard> PartitionTask<S> {
             now_ms: self.deps.clock.now_ms(),
             now: self.deps.replica_manager.now(),
         };
+
         match self.partition.append(append).await {
             Ok(appended) => Ok(appended.info.last_offset + 1),
             Err(refusal) if TRANSACTION_ERRORS.contains(&refusal.code) => Err(refusal.code),
@@ -270,14 +284,19 @@ fn next_write<S: CoordinatorShard>(
     let mut count = 0;
     for decision in turn {
         let batches = decision.batches.as_deref().unwrap_or_default();
+        // The log may refuse a transactional write for its producer, which must not affect the
+        // others.
         let needs_own_write =
             count > 0 && turn[0].transaction().or(decision.transaction()).is_some();
-        if needs_own_write || (!records.is_empty() && records.len() + batches.len() > max_bytes) {
+        let is_full = !records.is_empty() && records.len() + batches.len() > max_bytes;
+        if needs_own_write || is_full {
             break;
         }
+
         records.extend_from_slice(batches);
         count += 1;
     }
+
     (records.freeze(), count)
 }
 
@@ -357,6 +376,7 @@ pub(super) fn load<S: CoordinatorShard>(
     let log = partition.reader().view();
     let mut offset = log.log_start_offset();
     let end = log.log_end_offset();
+
     let mut loading = Loading::<S>::default();
     while offset < end {
         let read = log.read(offset, READ_CHUNK_BYTES, end, true);
@@ -364,15 +384,21 @@ pub(super) fn load<S: CoordinatorShard>(
         if read.next_offset <= offset {
             return Err(LoadError::Short { offset, end });
         }
+
         for batch in RecordBatches::new(read.records) {
             loading.replay(&batch.map_err(|source| LoadError::Batch { offset, source })?)?;
         }
         offset = read.next_offset;
     }
+
     if loading.unknown > 0 {
         let partition = partition.name();
         let records = loading.unknown;
-        tracing::warn!(%partition, records, "skipped records of types that this version does not know");
+        tracing::warn!(
+            %partition,
+            records,
+            "skipped records of types that this version does not know"
+        );
     }
     Ok((loading.state, end))
 }
@@ -395,12 +421,14 @@ impl<S: CoordinatorShard> Loading<S> {
         let BatchHeader { base_offset: offset, producer_id, attributes, .. } = *batch.header();
         let malformed = |source| LoadError::Batch { offset, source };
         batch.check_crc().map_err(malformed)?;
+
         if batch.is_control() {
             if let Some(marker) = EndTransactionMarker::from_batch(batch) {
                 S::replay_marker(&mut self.state, producer_id, marker.commit);
             }
             return Ok(());
         }
+
         for record in batch.records(MAX_BATCH_INFLATED).map_err(malformed)? {
             let record = record.map_err(malformed)?;
             let offset = record.offset;

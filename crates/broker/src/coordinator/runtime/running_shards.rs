@@ -74,7 +74,10 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     /// the topic does not exist.
     pub(crate) fn partition_for(&self, id: &str) -> Option<i32> {
         let partitions = self.deps.metadata_cache.load().topic(S::TOPIC)?.partitions().len();
-        java_hash(id).checked_abs().unwrap_or(0).checked_rem(i32::try_from(partitions).ok()?)
+
+        // Kafka's `Utils.abs` maps the smallest number to 0.
+        let hash = java_hash(id).checked_abs().unwrap_or(0);
+        hash.checked_rem(i32::try_from(partitions).ok()?)
     }
 
     /// The leader epoch since which this broker coordinates a partition; None if it does not.
@@ -106,6 +109,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             self.update_tasks(&mut shards);
             shards.values().map(|shard| shard.status.clone()).collect()
         };
+
         for mut status in statuses {
             let _ended = status.wait_for(|status| *status != LoadStatus::Loading).await;
         }
@@ -134,7 +138,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         match self.queue(partition) {
             Ok(queue) => {
                 let run = Box::new(move |context: &mut ShardContext<'_, S>| {
-                    operation(context, responder)
+                    operation(context, responder);
                 });
                 // If the task has ended, the responder is dropped, which responds with
                 // NOT_COORDINATOR.
@@ -186,10 +190,12 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         let partition =
             self.deps.replica_manager.partition(S::TOPIC, number).map_err(not_coordinator)?;
         let led_since = partition.leads_since().ok_or(ErrorCode::NOT_COORDINATOR)?;
+
         let mut shards = self.shards.lock();
         if shards.get(&number).is_none_or(|shard| shard.led_since != led_since) {
             self.update_tasks(&mut shards);
         }
+
         let shard = shards.get(&number).ok_or(ErrorCode::NOT_COORDINATOR)?;
         shard.status.borrow().check()?;
         Ok(shard.queue.clone())
@@ -200,11 +206,13 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         if self.is_stopped.load(Ordering::SeqCst) {
             return shards.clear();
         }
+
         let led: BTreeMap<i32, (Arc<Partition>, i32)> =
             self.deps.replica_manager.led_partitions(S::TOPIC).collect();
         shards.retain(|number, shard| {
             led.get(number).is_some_and(|(_, since)| *since == shard.led_since)
         });
+
         for (number, (partition, led_since)) in led {
             shards.entry(number).or_insert_with(|| self.start(partition, led_since));
         }
@@ -216,6 +224,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         let is_empty = partition.reader().log_start_offset() == partition.reader().log_end_offset();
         let (sender, status) =
             watch::channel(if is_empty { LoadStatus::Loaded } else { LoadStatus::Loading });
+
         let topics_deleted = Arc::new(Notify::new());
         let task = PartitionTask {
             partition,
@@ -228,6 +237,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             work_threads: Arc::clone(&self.work_threads),
             topics_deleted: Arc::clone(&topics_deleted),
         };
+
         RunningShard {
             led_since,
             queue,

@@ -1,4 +1,5 @@
-//! [`CoordinatorShard`]: the logic of one internal topic, and [`ShardContext`]: what its operations can read and do.
+//! [`CoordinatorShard`]: the logic of one internal topic, and [`ShardContext`]: what its operations
+//! can read and do.
 //!
 //! [`Responder`] sends the response to a request, and [`PendingResponse`] receives it.
 
@@ -358,6 +359,7 @@ impl<T: Ord + Clone> Timers<T> {
         if *at > now {
             return None;
         }
+
         let (_, timer) = self.by_time.pop_first()?;
         self.deadlines.remove(&timer);
         Some(timer)

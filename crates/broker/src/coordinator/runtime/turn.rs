@@ -112,13 +112,22 @@ impl<S: CoordinatorShard> LoadedShard<S> {
                 S::replay_marker(&mut self.state, marker.producer.id, marker.end.commit);
             }
             Ok(Some(TransactionalWrite::Records(producer, _))) => {
-                records
-                    .into_iter()
-                    .for_each(|record| S::replay_pending(&mut self.state, producer.id, record));
+                for record in records {
+                    S::replay_pending(&mut self.state, producer.id, record);
+                }
             }
-            Ok(None) => records.into_iter().for_each(|record| S::replay(&mut self.state, record)),
-            Err(error) => responses.drain(..).for_each(|respond| respond(Err(error))),
+            Ok(None) => {
+                for record in records {
+                    S::replay(&mut self.state, record);
+                }
+            }
+            Err(error) => {
+                for respond in responses.drain(..) {
+                    respond(Err(error));
+                }
+            }
         }
+
         let mut output = Output::default();
         for then in after_write {
             then(&mut self.context(environment, &mut output), written);
@@ -170,14 +179,15 @@ fn encode<S: CoordinatorShard>(
         },
         Some(TransactionalWrite::Marker(marker)) => return Ok(marker.to_batch(now_ms)),
     };
+
     let mut batches = BytesMut::new();
     let mut batch = BatchBuilder::new(Vec::new());
     for record in &output.records {
         let EncodedRecord { key, value } =
             record.encode().map_err(|_too_long| ErrorCode::RECORD_LIST_TOO_LARGE)?;
-        if batch.len() + batch.record_size(now_ms, Some(&key), value.as_deref(), &[])
-            > max_batch_bytes
-        {
+
+        let record_size = batch.record_size(now_ms, Some(&key), value.as_deref(), &[]);
+        if batch.len() + record_size > max_batch_bytes {
             if !output.may_split || batch.is_empty() {
                 return Err(ErrorCode::MESSAGE_TOO_LARGE);
             }
@@ -186,6 +196,7 @@ fn encode<S: CoordinatorShard>(
         }
         batch.append(now_ms, Some(&key), value.as_deref(), &[]);
     }
+
     if !batch.is_empty() {
         batches.extend_from_slice(&batch.seal(seal));
     }
@@ -255,6 +266,7 @@ impl DeferredResponses {
             }
             OperationKey::All => self.log_end,
         };
+
         if needed <= self.high_watermark {
             responses.into_iter().for_each(|respond| respond(Ok(())));
         } else if !responses.is_empty() {
@@ -271,6 +283,7 @@ impl DeferredResponses {
         {
             responses.into_iter().for_each(|(_, respond)| respond(Ok(())));
         }
+
         if high_watermark >= self.log_end {
             self.ends.clear();
         } else if self.ends.len() >= self.prune_at {
@@ -295,8 +308,9 @@ impl DeferredResponses {
             if !waiting.is_empty() {
                 self.waiting.insert(needed, waiting);
             }
-            late.into_iter()
-                .for_each(|(_, respond)| respond(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
+            for (_, respond) in late {
+                respond(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+            }
         }
     }
 }

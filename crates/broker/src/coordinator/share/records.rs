@@ -64,11 +64,8 @@ impl SavedDelivery {
 impl OffsetRanges<SavedDelivery> {
     pub(crate) fn complete_count(&self) -> i32 {
         let complete = self.iter().filter(|(_, delivery)| delivery.is_complete());
-        complete
-            .map(|(offsets, _)| offsets.end - offsets.start)
-            .sum::<i64>()
-            .try_into()
-            .unwrap_or(i32::MAX)
+        let count: i64 = complete.map(|(offsets, _)| offsets.end - offsets.start).sum();
+        count.try_into().unwrap_or(i32::MAX)
     }
 }
 
@@ -126,19 +123,20 @@ impl CoordinatorRecord for ShareStateRecord {
     fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
         let mut key = Decoder::new(key);
         let record_type = key.i16("record type")?;
+
         // Snapshot keys and update keys have the same fields, so one decoder reads both.
-        let key = ShareSnapshotKey::decode(&mut key, KEY_VERSION).map(
-            |ShareSnapshotKey { group_id, topic_id, partition }| SharePartitionKey {
-                group_id,
-                topic_id,
-                partition,
-            },
-        );
+        let key = ShareSnapshotKey::decode(&mut key, KEY_VERSION).map(|key| SharePartitionKey {
+            group_id: key.group_id,
+            topic_id: key.topic_id,
+            partition: key.partition,
+        });
+
         Ok(match record_type {
             ShareSnapshotKey::RECORD_TYPE => Some(Self::Snapshot(key?, decode_value(value)?)),
-            ShareUpdateKey::RECORD_TYPE => decode_value(value)?
-                .map(|value| key.map(|key| Self::Update(key, value)))
-                .transpose()?,
+            ShareUpdateKey::RECORD_TYPE => match decode_value(value)? {
+                Some(value) => Some(Self::Update(key?, value)),
+                None => None,
+            },
             _ => None,
         })
     }
@@ -171,10 +169,13 @@ impl<T: Copy + Default + PartialEq> OffsetRanges<T> {
         if offsets.is_empty() {
             return;
         }
+
         let after = self.get(offsets.end);
         while let Some((&inner, _)) = self.0.range(offsets.start..=offsets.end).next() {
             self.0.remove(&inner);
         }
+
+        // Add a key only where the value changes, so that neighbouring ranges with one value merge.
         for (offset, value) in [(offsets.start, value), (offsets.end, after)] {
             if self.get(offset) != value {
                 self.0.insert(offset, value);

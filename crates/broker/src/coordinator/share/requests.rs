@@ -55,6 +55,7 @@ pub(crate) async fn submit_state_request<R: StateOperation>(
             });
         responses.push((partition, pending_response.await));
     }
+
     let mut results = BTreeMap::new();
     for (partition, response) in responses {
         results.insert(partition, response.receive().await);
@@ -79,20 +80,21 @@ impl StateOperation for InitializeShareGroupStateRequest {
         if start_offset < -1 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         match context.state.get(&key).map(|state| state_epoch.cmp(&state.state_epoch)) {
             Some(Ordering::Less) => return Err(ErrorCode::FENCED_STATE_EPOCH),
             // A repeated request must not undo the progress since the first one.
             Some(Ordering::Equal) => {}
             Some(Ordering::Greater) | None => {
                 let created_at_ms = context.now_ms;
-                SavedShareState {
+                let state = SavedShareState {
                     state_epoch,
                     leader_epoch: -1,
                     start_offset,
                     created_at_ms,
                     ..Default::default()
-                }
-                .write_snapshot(context, key);
+                };
+                state.write_snapshot(context, key);
             }
         }
         Ok(Default::default())
@@ -114,6 +116,7 @@ impl StateOperation for ReadShareGroupStateRequest {
                 SavedShareState { leader_epoch, ..state.clone() }.write_snapshot(context, key);
             }
         }
+
         Ok(Self::Output {
             state_epoch: state.state_epoch,
             start_offset: state.start_offset,
@@ -138,12 +141,9 @@ impl StateOperation for WriteShareGroupStateRequest {
         if input.leader_epoch > state.leader_epoch || input.state_epoch != state.state_epoch {
             return Err(ErrorCode::FENCED_STATE_EPOCH);
         }
-        state.clone().write_changes(
-            context,
-            key,
-            input.start_offset,
-            &from_state_batches!(input.state_batches),
-        );
+
+        let changes = from_state_batches!(input.state_batches);
+        state.clone().write_changes(context, key, input.start_offset, &changes);
         Ok(Default::default())
     }
 }
@@ -200,15 +200,20 @@ macro_rules! state_requests {
 
             fn parts(&self) -> Vec<((Uuid, i32), Self::Input)> {
                 let parts = self.topics.iter().flat_map(|topic| {
-                    topic.partitions.iter().map(|input| ((topic.topic_id, input.partition), input.clone()))
+                    let inputs = topic.partitions.iter();
+                    inputs.map(|input| ((topic.topic_id, input.partition), input.clone()))
                 });
                 parts.collect()
             }
 
             fn to_response(results: StateResults<Self>) -> Self::Response {
                 let results = results.into_iter().map(|((topic_id, partition), result)| {
-                    let output = result.unwrap_or_else(|error_code| Self::Output { error_code, ..Default::default() });
-                    $response::$result { topic_id, partitions: vec![Self::Output { partition, ..output }] }
+                    let output = match result {
+                        Ok(output) => output,
+                        Err(error_code) => Self::Output { error_code, ..Default::default() },
+                    };
+                    let partitions = vec![Self::Output { partition, ..output }];
+                    $response::$result { topic_id, partitions }
                 });
                 Self::Response { results: results.collect() }
             }
@@ -229,13 +234,18 @@ macro_rules! state_requests {
 
 state_requests! {
     InitializeShareGroupStateRequest:
-        initialize_share_group_state_request::InitializeStateData => initialize_share_group_state_response::InitializeStateResult;
+        initialize_share_group_state_request::InitializeStateData
+            => initialize_share_group_state_response::InitializeStateResult;
     ReadShareGroupStateRequest:
-        read_share_group_state_request::ReadStateData => read_share_group_state_response::ReadStateResult;
+        read_share_group_state_request::ReadStateData
+            => read_share_group_state_response::ReadStateResult;
     WriteShareGroupStateRequest:
-        write_share_group_state_request::WriteStateData => write_share_group_state_response::WriteStateResult;
+        write_share_group_state_request::WriteStateData
+            => write_share_group_state_response::WriteStateResult;
     DeleteShareGroupStateRequest:
-        delete_share_group_state_request::DeleteStateData => delete_share_group_state_response::DeleteStateResult;
+        delete_share_group_state_request::DeleteStateData
+            => delete_share_group_state_response::DeleteStateResult;
     ReadShareGroupStateSummaryRequest:
-        read_share_group_state_summary_request::ReadStateSummaryData => read_share_group_state_summary_response::ReadStateSummaryResult;
+        read_share_group_state_summary_request::ReadStateSummaryData
+            => read_share_group_state_summary_response::ReadStateSummaryResult;
 }

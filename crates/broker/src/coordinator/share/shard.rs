@@ -48,11 +48,12 @@ impl SavedShareState {
     }
 
     pub(super) fn write_snapshot(&self, context: &mut ShareContext<'_>, key: SharePartitionKey) {
+        let snapshot_epoch = match context.state.get(&key) {
+            Some(before) => before.snapshot_epoch.wrapping_add(1),
+            None => 0,
+        };
         let snapshot = ShareSnapshotValue {
-            snapshot_epoch: context
-                .state
-                .get(&key)
-                .map_or(0, |before| before.snapshot_epoch.wrapping_add(1)),
+            snapshot_epoch,
             state_epoch: self.state_epoch,
             leader_epoch: self.leader_epoch,
             start_offset: self.start_offset,
@@ -76,6 +77,7 @@ impl SavedShareState {
         if self.updates >= context.config.updates_per_snapshot {
             return self.write_snapshot(context, key);
         }
+
         let update = ShareUpdateValue {
             snapshot_epoch: self.snapshot_epoch,
             leader_epoch: self.leader_epoch,
@@ -138,6 +140,7 @@ pub(crate) fn snapshot_after(
     let topics: BTreeSet<_> = context.cluster.topics.values().map(|topic| topic.id).collect();
     let states =
         context.state.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+
     let mut keys = Vec::new();
     for (key, state) in states.take(SNAPSHOTS_AT_ONCE) {
         if topics.contains(&key.topic_id) {
@@ -147,6 +150,7 @@ pub(crate) fn snapshot_after(
         }
         keys.push(key.clone());
     }
+
     context.allow_several_batches();
     context.respond(to, Ok(keys));
 }

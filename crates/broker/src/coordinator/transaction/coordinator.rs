@@ -1,4 +1,5 @@
-//! [`TransactionCoordinator`]: passes requests to the transactional ids that this broker coordinates.
+//! [`TransactionCoordinator`]: passes requests to the transactional ids that this broker
+//! coordinates.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -94,10 +95,8 @@ impl TransactionCoordinator {
     pub(crate) fn is_deposed(&self, decided: &DecidedTransaction) -> bool {
         // A broker that has just started gets its roles before its metadata, and does not know the
         // id's partition yet.
-        let partition = self.runtime.partition_for(&decided.id);
-        partition.is_some_and(|partition| {
-            self.runtime.coordinator_epoch(partition) != Some(decided.coordinator_epoch)
-        })
+        let Some(partition) = self.runtime.partition_for(&decided.id) else { return false };
+        self.runtime.coordinator_epoch(partition) != Some(decided.coordinator_epoch)
     }
 
     /// Reports that all markers of a transaction are replicated.
@@ -144,6 +143,7 @@ impl TransactionCoordinator {
         if !(1..=MAX_ID_BYTES).contains(&id.len()) {
             return PendingResponse::failed(ErrorCode::INVALID_REQUEST);
         }
+
         let id = id.to_owned();
         let submitted =
             self.runtime.submit_by_key(OperationKey::Exclusive(id.clone()), move |context, to| {

@@ -15,8 +15,16 @@ const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";
 pub(crate) struct MarkerFence {
     /// The failed requests to each leader.
     own_failures: Mutex<BTreeMap<i32, i64>>,
-    /// The highest broker epoch and count of each sender.
-    senders: Mutex<BTreeMap<i64, (i64, i64)>>,
+    /// The latest attempt of each sender, by its broker id.
+    senders: Mutex<BTreeMap<i64, Attempt>>,
+}
+
+/// Orders the requests of one sender. Its count starts again when it restarts, so the broker epoch
+/// is compared first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Attempt {
+    broker_epoch: i64,
+    failures: i64,
 }
 
 impl MarkerFence {
@@ -36,10 +44,12 @@ impl MarkerFence {
         let fields = client_id.strip_prefix(CLIENT_ID_PREFIX).unwrap_or_default().split(':');
         let numbers: Vec<i64> = fields.flat_map(str::parse).collect();
         let [broker, broker_epoch, failures] = numbers[..] else { return true };
+
+        let attempt = Attempt { broker_epoch, failures };
         let mut senders = self.senders.lock();
-        let highest = senders.entry(broker).or_insert((broker_epoch, failures));
-        *highest = (broker_epoch, failures).max(*highest);
-        *highest == (broker_epoch, failures)
+        let latest = senders.entry(broker).or_insert(attempt);
+        *latest = attempt.max(*latest);
+        *latest == attempt
     }
 }
 

@@ -1,4 +1,5 @@
-//! [`TransactionMetadata`]: the state of one transactional id, and its record in `__transaction_state` (Kafka: `TransactionLog`).
+//! [`TransactionMetadata`]: the state of one transactional id, and its record in
+//! `__transaction_state` (Kafka: `TransactionLog`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,10 +106,13 @@ impl TransactionMetadata {
 
     pub(super) fn check_client(&self, sender: ProducerInstance) -> Result<(), ErrorCode> {
         if sender == self.client() && sender.epoch <= LAST_EPOCH {
-            Ok(())
-        } else if [self.client().id, self.producer.id].contains(&sender.id)
-            || self.previous_producer_id == Some(sender.id)
-        {
+            return Ok(());
+        }
+
+        let is_known_id = sender.id == self.client().id
+            || sender.id == self.producer.id
+            || self.previous_producer_id == Some(sender.id);
+        if is_known_id {
             Err(ErrorCode::PRODUCER_FENCED)
         } else {
             Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING)
@@ -134,9 +138,11 @@ impl TransactionMetadata {
 
     /// Gives the client `new_id` if its epochs have run out. Returns whether it did.
     pub(super) fn replace_exhausted_id(&mut self, new_id: Option<i64>) -> bool {
-        let Some(new_id) = new_id.filter(|_| self.client().epoch > LAST_EPOCH) else {
+        let Some(new_id) = new_id else { return false };
+        if self.client().epoch <= LAST_EPOCH {
             return false;
-        };
+        }
+
         self.previous_producer_id = Some(self.client().id);
         self.next_producer = Some(ProducerInstance::new(new_id, 0));
         true
@@ -184,12 +190,11 @@ impl CoordinatorRecord for TransactionRecord {
                 || metadata.next_producer.is_some()
                 || metadata.previous_producer_id.is_some()
         });
+
+        let version = if self.is_flexible || has_tags { 1 } else { 0 };
+
         let key = TransactionLogKey { transactional_id: self.id.clone() };
-        encode(
-            &key,
-            self.metadata.as_ref().map(to_value).as_ref(),
-            i16::from(self.is_flexible || has_tags),
-        )
+        encode(&key, self.metadata.as_ref().map(to_value).as_ref(), version)
     }
 
     fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
@@ -197,12 +202,16 @@ impl CoordinatorRecord for TransactionRecord {
         if key.i16("record type")? != TransactionLogKey::RECORD_TYPE {
             return Ok(None);
         }
+
         let id = TransactionLogKey::decode(&mut key, KEY_VERSION)?.transactional_id;
-        let record = |metadata| Self { id, metadata, is_flexible: true };
-        Ok(match decode_value(value)? {
-            Some(value) => from_value(&value).map(Some).map(record),
-            None => Some(record(None)),
-        })
+        let metadata = match decode_value(value)? {
+            Some(value) => match from_value(&value) {
+                Some(metadata) => Some(metadata),
+                None => return Ok(None),
+            },
+            None => None,
+        };
+        Ok(Some(Self { id, metadata, is_flexible: true }))
     }
 }
 
@@ -212,6 +221,7 @@ fn to_value(metadata: &TransactionMetadata) -> TransactionLogValue {
         topic,
         partition_ids,
     });
+
     TransactionLogValue {
         producer_id: metadata.producer.id,
         producer_epoch: metadata.producer.epoch,
@@ -234,6 +244,7 @@ fn from_value(value: &TransactionLogValue) -> Option<TransactionMetadata> {
     let partitions = topics.flat_map(|topic| {
         topic.partition_ids.iter().map(|number| TopicPartition::new(&topic.topic, *number))
     });
+
     Some(TransactionMetadata {
         producer: ProducerInstance::new(value.producer_id, value.producer_epoch),
         next_producer: Some(next).filter(|next| next.id >= 0),

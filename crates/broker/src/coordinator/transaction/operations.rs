@@ -82,6 +82,7 @@ pub(super) fn init_producer(
         Some(_) => return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT),
         None => NO_TIMEOUT,
     };
+
     let Some(current) = context.state.ids.get(id) else {
         check_memory(context, id, MAX_STATE_BYTES)?;
         let producer =
@@ -89,7 +90,11 @@ pub(super) fn init_producer(
         write_state(context, id, Some(TransactionMetadata::new(producer, timeout_ms)), init.sender);
         return Ok(InitializedProducer { producer, ongoing: None });
     };
-    if let Some(sender) = init.sender.filter(|sender| *sender != current.client()) {
+
+    // A sender with another epoch is accepted only if it may have missed its new one.
+    if let Some(sender) = init.sender
+        && sender != current.client()
+    {
         if context.transient.last_producers.get(id) != Some(&sender) {
             return Err(ErrorCode::PRODUCER_FENCED);
         }
@@ -97,6 +102,7 @@ pub(super) fn init_producer(
             return Ok(InitializedProducer { producer: current.producer, ongoing: None });
         }
     }
+
     let producer = match current.client() {
         ProducerInstance { epoch: LAST_EPOCH.., .. } => ProducerInstance::new(init.new_id, 0),
         ProducerInstance { id, epoch } => ProducerInstance::new(id, epoch + 1),
@@ -108,16 +114,14 @@ pub(super) fn init_producer(
             Some(current.producer),
         ),
         TransactionStatus::Ongoing => {
-            abort_and_fence(
-                context,
-                id,
-                current,
-                Some(init.sender.unwrap_or(ProducerInstance::NONE)),
-            );
+            // The producer retries this error, and gets its epoch when the abort is complete.
+            let last_producer = init.sender.unwrap_or(ProducerInstance::NONE);
+            abort_and_fence(context, id, current, Some(last_producer));
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         _ => (TransactionMetadata::new(producer, timeout_ms), None),
     };
+
     write_state(context, id, Some(next), init.sender);
     Ok(InitializedProducer { producer, ongoing })
 }
@@ -138,6 +142,7 @@ pub(super) fn add_partitions(
     if current.next_producer.is_some() {
         return Err(ErrorCode::INVALID_TXN_STATE);
     }
+
     let mut missing = add.partitions;
     missing.retain(|partition| !current.partitions.contains(partition));
     let is_change = !missing.is_empty() || current.status != TransactionStatus::Ongoing;
@@ -154,6 +159,7 @@ pub(super) fn add_partitions(
         next.partitions.extend(std::mem::take(&mut missing));
         write_state(context, id, Some(next), None);
     }
+
     Ok(missing)
 }
 
@@ -179,6 +185,7 @@ pub(super) fn end_transaction(
     let mut metadata =
         context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?.clone();
     let status = metadata.status;
+
     let may_be_repetition = if end.is_v2 {
         metadata.is_one_epoch_behind(end.sender)
     } else {
@@ -187,6 +194,7 @@ pub(super) fn end_transaction(
     if may_be_repetition && status.is_committed().is_some() {
         return repeat_end(context, id, metadata, end);
     }
+
     metadata.check_client(end.sender)?;
     match status {
         TransactionStatus::Ongoing => {}
@@ -196,6 +204,7 @@ pub(super) fn end_transaction(
         _ if end.is_v2 && !end.commit => metadata.started_at_ms = context.now_ms,
         _ => return Err(ErrorCode::INVALID_TXN_STATE),
     }
+
     metadata.status =
         if end.commit { TransactionStatus::PrepareCommit } else { TransactionStatus::PrepareAbort };
     metadata.is_v2 = end.is_v2;
@@ -206,6 +215,7 @@ pub(super) fn end_transaction(
         // The markers of a kept transaction must fence the instance that has begun it.
         metadata.producer.epoch = metadata.producer.epoch.saturating_add(1);
     }
+
     let client = metadata.client();
     write_state(context, id, Some(metadata), Some(end.sender));
     Ok(client)
@@ -236,10 +246,10 @@ fn repeat_end(
     if context.transient.last_producers.get(id) == Some(&ProducerInstance::NONE) {
         return Err(ErrorCode::PRODUCER_FENCED);
     }
-
     if metadata.status.needs_markers() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }
+
     // The timeout may have used the last epoch.
     if metadata.replace_exhausted_id(end.new_id) {
         metadata.complete();
@@ -255,24 +265,23 @@ pub(super) fn pending_markers(
     id: &str,
     coordinator_epoch: i32,
 ) -> Result<(TxnMarker, BTreeSet<TopicPartition>), ErrorCode> {
-    let is_pending = |metadata: &&TransactionMetadata| {
-        metadata.status.needs_markers() && coordinator_epoch == context.coordinator_epoch
-    };
-    let metadata =
-        context.state.ids.get(id).filter(is_pending).ok_or(ErrorCode::NOT_COORDINATOR)?;
+    let metadata = context.state.ids.get(id).ok_or(ErrorCode::NOT_COORDINATOR)?;
+    if !metadata.status.needs_markers() || coordinator_epoch != context.coordinator_epoch {
+        return Err(ErrorCode::NOT_COORDINATOR);
+    }
+
     let end = EndTransactionMarker {
         commit: metadata.status == TransactionStatus::PrepareCommit,
         coordinator_epoch,
     };
+
+    let marker = TxnMarker { producer: metadata.producer, end, bumps_epoch: metadata.is_v2 };
     // The partitions of a deleted topic need no marker.
     let partitions = metadata
         .partitions
         .iter()
         .filter(|name| context.cluster.partition(&name.topic, name.partition).is_some());
-    Ok((
-        TxnMarker { producer: metadata.producer, end, bumps_epoch: metadata.is_v2 },
-        partitions.cloned().collect(),
-    ))
+    Ok((marker, partitions.cloned().collect()))
 }
 
 /// Frees the id after all markers were written. The shard repeats a refused write by itself.

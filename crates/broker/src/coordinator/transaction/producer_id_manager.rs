@@ -44,6 +44,7 @@ impl ProducerIdManager {
                 _ => controller.allocate_producer_ids().await?,
             };
         }
+
         let id = blocks.current.start;
         blocks.current.start += 1;
         if blocks.current.end - id == PREFETCH_AT {

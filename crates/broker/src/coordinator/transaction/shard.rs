@@ -77,6 +77,7 @@ impl CoordinatorShard for TransactionShard {
                 metadata.partitions.iter().map(|name| PARTITION_BYTES + name.topic.len());
             ENTRY_BYTES + 4 * record.id.len() + partitions.sum::<usize>()
         };
+
         state.bytes -= state.ids.remove(&record.id).as_ref().map_or(0, bytes);
         if let Some(metadata) = record.metadata {
             state.bytes += bytes(&metadata);
@@ -93,6 +94,7 @@ impl CoordinatorShard for TransactionShard {
     fn on_timer(context: &mut TransactionContext<'_>, timer: TransactionTimer) {
         let (TransactionTimer::Deadline(id) | TransactionTimer::Complete(id)) = &timer;
         let Some(mut metadata) = context.state.ids.get(id).cloned() else { return };
+
         match (&timer, metadata.status) {
             (TransactionTimer::Complete(_), _) => {
                 metadata.complete();
@@ -111,6 +113,7 @@ impl CoordinatorShard for TransactionShard {
             }
             _ => write_state(context, id, None, None),
         }
+
         context.after_write(|context, outcome| {
             if outcome.is_err() {
                 context.set_timer(timer, context.now + RETRY_BACKOFF);
@@ -149,6 +152,7 @@ pub(super) fn write_state(
         metadata,
         is_flexible: context.config.broker.version >= 1,
     });
+
     context.after_write(move |context, outcome| {
         if outcome.is_ok() {
             schedule_next_step(context, &id);
@@ -176,6 +180,7 @@ fn schedule_next_step(context: &mut TransactionContext<'_>, id: &str) {
         TransactionStatus::Ongoing => (metadata.started_at_ms, millis(metadata.timeout_ms.into())),
         _ => (metadata.updated_at_ms, context.config.broker.id_expiration),
     };
+
     let remaining = timeout.saturating_sub(millis(context.now_ms.saturating_sub(since_ms)));
     context.set_timer(
         TransactionTimer::Deadline(id.to_owned()),

@@ -1,4 +1,5 @@
-//! [`ClassicGroup`]: the state machine of one group of the classic protocol (Kafka: `ClassicGroup`).
+//! [`ClassicGroup`]: the state machine of one group of the classic protocol (Kafka:
+//! `ClassicGroup`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use milena_protocol::messages::GroupMetadataValue;
 use tokio::time::Instant;
 
 use super::member::{
-    GroupMemory, HeldBytes, JoinGroup, JoinResult, JoinedGeneration, LeavingMember,
+    GroupMemory, HeldBytes, JoinGroup, JoinResult, JoinedGeneration, JoinedMember, LeavingMember,
     MAX_PROTOCOL_TYPE_BYTES, Member, MemberInGeneration, SyncGroup, SyncResult,
 };
 use crate::configs::GroupConfig;
@@ -133,6 +134,7 @@ impl ClassicGroup {
             Some(record.protocol_type.clone()).filter(|protocol_type| !protocol_type.is_empty());
         group.protocol.clone_from(&record.protocol);
         group.leader.clone_from(&record.leader);
+
         let protocol = record.protocol.clone().unwrap_or_default();
         let millis = |timeout: i32| u64::try_from(timeout).ok().map(Duration::from_millis);
         for written in &record.members {
@@ -151,6 +153,7 @@ impl ClassicGroup {
                 require_known_member: false,
                 supports_skipping_assignment: false,
             };
+
             let mut member = Member::new(join, memory, now);
             member.assign(&written.assignment, memory);
             member.synced = true;
@@ -159,6 +162,7 @@ impl ClassicGroup {
             }
             group.members.insert(written.member_id.clone(), member);
         }
+
         if !group.members.is_empty() {
             group.state = ClassicGroupState::Stable { sync_until: now };
             if group.leader.is_none() {
@@ -234,9 +238,9 @@ impl ClassicGroup {
 
     /// Ends the group. Returns `error` as the response to each waiting request.
     pub(crate) fn fail_requests(mut self, error: ErrorCode) -> Vec<GroupResponse> {
-        std::mem::take(&mut self.members)
-            .into_values()
-            .for_each(|member| self.fail_requests_of(member, error));
+        for member in std::mem::take(&mut self.members).into_values() {
+            self.fail_requests_of(member, error);
+        }
         self.responses
     }
 
@@ -296,6 +300,7 @@ impl ClassicGroup {
             }
             _ => error,
         });
+
         match (write, outcome) {
             (PendingWrite::Assignments, Ok(())) => self.hand_out_assignments(now),
             (PendingWrite::Assignments, Err(error)) => self.prepare_rebalance(error, now),
@@ -332,27 +337,33 @@ impl ClassicGroup {
             }
             ClassicGroupState::Empty => None,
         };
+
         let sessions = self.members.values().map(|member| member.expires);
         sessions.chain(self.pending.values().map(|pending| pending.until)).chain(rebalance).min()
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.pending.retain(|_, pending| pending.until > now);
-        for member in
-            self.members.values_mut().filter(|member| member.expires <= now && member.waits())
-        {
-            member.renew_session(now);
+
+        // A session does not end while a request of the member waits for its response.
+        for member in self.members.values_mut() {
+            if member.expires <= now && member.waits() {
+                member.renew_session(now);
+            }
         }
         self.remove_members(now, |member| member.expires <= now);
+
         match self.state {
             ClassicGroupState::PreparingRebalance { until, initial } if until <= now => {
-                match initial.filter(|initial| initial.has_newcomers && now < initial.latest) {
-                    Some(initial) => {
-                        let until = initial.latest.min(now + initial.delay);
-                        let initial = Some(InitialRebalance { has_newcomers: false, ..initial });
-                        self.state = ClassicGroupState::PreparingRebalance { until, initial };
-                    }
-                    None => self.begin_generation(now),
+                if let Some(initial) = initial
+                    && initial.has_newcomers
+                    && now < initial.latest
+                {
+                    let until = initial.latest.min(now + initial.delay);
+                    let initial = Some(InitialRebalance { has_newcomers: false, ..initial });
+                    self.state = ClassicGroupState::PreparingRebalance { until, initial };
+                } else {
+                    self.begin_generation(now);
                 }
             }
             ClassicGroupState::CompletingRebalance { sync_until }
@@ -398,11 +409,8 @@ impl ClassicGroup {
         if let Err(error) = checked {
             return self.refuse_join(to, error);
         }
+
         if join.member_id.is_empty() {
-            let known = join
-                .instance_id
-                .as_ref()
-                .and_then(|instance| self.instances.get(instance).cloned());
             if join.instance_id.is_none() && join.require_known_member {
                 let pending = PendingMember {
                     since: now,
@@ -410,16 +418,19 @@ impl ClassicGroup {
                     _held: self.memory.hold(size_of::<PendingMember>() + new_id.len()),
                 };
                 self.pending.insert(new_id.clone(), pending);
-                return self
-                    .responses
-                    .push(GroupResponse::Join(to, Ok(JoinResult::MemberIdRequired(new_id))));
+                let response = Ok(JoinResult::MemberIdRequired(new_id));
+                return self.responses.push(GroupResponse::Join(to, response));
             }
+
             join.member_id = new_id;
-            return match known {
+            let old_id =
+                join.instance_id.as_ref().and_then(|instance| self.instances.get(instance));
+            return match old_id.cloned() {
                 Some(old_id) => self.replace_static_member(to, join, &old_id, now),
                 None => self.add_or_update(to, join, config, now),
             };
         }
+
         if let Err(error) = self.check_instance(join.instance_id.as_deref(), &join.member_id) {
             return self.refuse_join(to, error);
         }
@@ -429,21 +440,22 @@ impl ClassicGroup {
         let Some(member) = self.members.get_mut(&join.member_id) else {
             return self.refuse_join(to, ErrorCode::UNKNOWN_MEMBER_ID);
         };
-        let unchanged = member.protocols == join.protocols;
-        let leads = self.leader.as_ref() == Some(&join.member_id);
-        match self.state {
-            // The member repeats its JoinGroup, perhaps because the response was lost. Only the
-            // leader of a stable group can start a rebalance without a change of its protocols.
-            ClassicGroupState::CompletingRebalance { .. } | ClassicGroupState::Stable { .. }
-                if unchanged
-                    && (!leads
-                        || matches!(self.state, ClassicGroupState::CompletingRebalance { .. })) =>
-            {
-                member.renew_session(now);
-                let joined = self.current_generation(&join.member_id);
-                self.responses.push(GroupResponse::Join(to, Ok(JoinResult::Joined(joined))));
-            }
-            _ => self.add_or_update(to, join, config, now),
+
+        // The member repeats its JoinGroup, perhaps because the response was lost. Only the
+        // leader of a stable group can start a rebalance without a change of its protocols.
+        let is_unchanged = member.protocols == join.protocols;
+        let is_leader = self.leader.as_ref() == Some(&join.member_id);
+        let is_repeated = match self.state {
+            ClassicGroupState::CompletingRebalance { .. } => is_unchanged,
+            ClassicGroupState::Stable { .. } => is_unchanged && !is_leader,
+            ClassicGroupState::Empty | ClassicGroupState::PreparingRebalance { .. } => false,
+        };
+        if is_repeated {
+            member.renew_session(now);
+            let joined = self.current_generation(&join.member_id);
+            self.responses.push(GroupResponse::Join(to, Ok(JoinResult::Joined(joined))));
+        } else {
+            self.add_or_update(to, join, config, now);
         }
     }
 
@@ -453,27 +465,14 @@ impl ClassicGroup {
         sync: &SyncGroup,
         now: Instant,
     ) {
-        let differs =
-            |given: &Option<String>, own: &Option<String>| given.is_some() && given != own;
-        let checked = self
-            .check_member(&sync.member_id, sync.instance_id.as_deref(), sync.generation)
-            .and_then(|()| {
-                if differs(&sync.protocol_type, &self.protocol_type)
-                    || differs(&sync.protocol, &self.protocol)
-                {
-                    return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-                }
-                Ok(())
-            });
-        let is_leader = self.leader.as_ref() == Some(&sync.member_id);
-        let member = match (checked, self.members.get_mut(&sync.member_id)) {
-            (Ok(()), Some(member)) => member,
-            (checked, _) => {
-                let error = checked.err().unwrap_or(ErrorCode::UNKNOWN_MEMBER_ID);
-                return self.responses.push(GroupResponse::Sync(to, Err(error)));
-            }
+        if let Err(error) = self.check_sync(sync) {
+            return self.responses.push(GroupResponse::Sync(to, Err(error)));
+        }
+        let Some(member) = self.members.get_mut(&sync.member_id) else {
+            return self.responses.push(GroupResponse::Sync(to, Err(ErrorCode::UNKNOWN_MEMBER_ID)));
         };
         member.renew_session(now);
+
         match self.state {
             ClassicGroupState::Empty | ClassicGroupState::PreparingRebalance { .. } => {
                 self.responses.push(GroupResponse::Sync(to, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
@@ -485,7 +484,7 @@ impl ClassicGroup {
                     self.responses
                         .push(GroupResponse::Sync(before, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
                 }
-                if is_leader {
+                if self.leader.as_ref() == Some(&sync.member_id) {
                     self.take_assignments(&sync.assignments);
                 }
             }
@@ -551,11 +550,25 @@ impl ClassicGroup {
             committer.instance_id.as_deref(),
             committer.generation,
         )?;
+
         self.renew_session(&committer.member_id, now);
         match self.state {
             ClassicGroupState::CompletingRebalance { .. } => Err(ErrorCode::REBALANCE_IN_PROGRESS),
             _ => Ok(()),
         }
+    }
+
+    fn check_sync(&self, sync: &SyncGroup) -> Result<(), ErrorCode> {
+        self.check_member(&sync.member_id, sync.instance_id.as_deref(), sync.generation)?;
+
+        let differs =
+            |given: &Option<String>, own: &Option<String>| given.is_some() && given != own;
+        if differs(&sync.protocol_type, &self.protocol_type)
+            || differs(&sync.protocol, &self.protocol)
+        {
+            return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        }
+        Ok(())
     }
 
     fn check_member(
@@ -575,11 +588,11 @@ impl ClassicGroup {
     }
 
     fn check_instance(&self, instance_id: Option<&str>, member_id: &str) -> Result<(), ErrorCode> {
-        match instance_id.map(|instance| self.instances.get(instance)) {
-            None => Ok(()),
-            Some(None) => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-            Some(Some(own)) if own == member_id => Ok(()),
-            Some(Some(_)) => Err(ErrorCode::FENCED_INSTANCE_ID),
+        let Some(instance) = instance_id else { return Ok(()) };
+        match self.instances.get(instance) {
+            None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
+            Some(own) if own == member_id => Ok(()),
+            Some(_) => Err(ErrorCode::FENCED_INSTANCE_ID),
         }
     }
 
@@ -590,14 +603,16 @@ impl ClassicGroup {
         {
             return inconsistent;
         }
-        // As in Kafka, a member that joins again must also share a protocol with its own last
-        // request.
+
         if self.members.is_empty() {
             return Ok(());
         }
         if self.protocol_type.as_ref() != Some(&join.protocol_type) {
             return inconsistent;
         }
+
+        // As in Kafka, a member that joins again must also share a protocol with its own last
+        // request.
         let all_know = |name: &str| self.members.values().all(|member| member.knows(name));
         if join.protocols.iter().any(|(name, _)| all_know(name)) { Ok(()) } else { inconsistent }
     }
@@ -622,9 +637,11 @@ impl ClassicGroup {
                     || joined() < config.max_size
             }
         };
+
         if has_place {
             return Ok(());
         }
+
         self.remove_member(&id, ErrorCode::GROUP_MAX_SIZE_REACHED);
         self.begin_generation_if_complete(now);
         Err(ErrorCode::GROUP_MAX_SIZE_REACHED)
@@ -648,6 +665,7 @@ impl ClassicGroup {
         }
         member.joining = Some(to);
         member.synced = true;
+
         self.remove_member(old_id, ErrorCode::FENCED_INSTANCE_ID);
         if let Some(instance) = &member.instance_id {
             self.instances.insert(instance.clone(), member_id.clone());
@@ -656,6 +674,7 @@ impl ClassicGroup {
         if leader_before == old_id {
             self.leader = Some(member_id.clone());
         }
+
         match self.state {
             ClassicGroupState::Stable { .. } if self.choose_protocol() == self.protocol => {
                 self.pending_write =
@@ -676,6 +695,7 @@ impl ClassicGroup {
         if self.members.is_empty() {
             self.protocol_type = Some(join.protocol_type.clone());
         }
+
         let member_id = join.member_id.clone();
         let before = self.members.remove(&member_id);
         // A member stays static even if it joins again without its instance id. Otherwise
@@ -685,6 +705,7 @@ impl ClassicGroup {
         let mut member = Member::new(JoinGroup { instance_id, ..join }, &self.memory, now);
         member.joining = Some(to);
         let is_new = before.is_none();
+
         if let Some(before) = before {
             // A retry replaces the request that it repeats.
             self.fail_requests_of(before, ErrorCode::REBALANCE_IN_PROGRESS);
@@ -694,6 +715,7 @@ impl ClassicGroup {
         }
         self.leader.get_or_insert_with(|| member_id.clone());
         self.members.insert(member_id, member);
+
         let delay = config.initial_rebalance_delay.min(MAX_TIMEOUT);
         match &mut self.state {
             ClassicGroupState::PreparingRebalance { initial, .. } => {
@@ -724,6 +746,7 @@ impl ClassicGroup {
                 self.responses.push(GroupResponse::Sync(to, Err(error)));
             }
         }
+
         let until = now + self.rebalance_timeout();
         self.state = ClassicGroupState::PreparingRebalance { until, initial: None };
         self.begin_generation_if_complete(now);
@@ -747,6 +770,7 @@ impl ClassicGroup {
         self.remove_without_rebalance(|member| {
             member.instance_id.is_none() && !member.has_joined()
         });
+
         if self.members.is_empty() {
             self.generation += 1;
             self.state = ClassicGroupState::Empty;
@@ -755,6 +779,7 @@ impl ClassicGroup {
             self.pending_write = Some(PendingWrite::Empty);
             return;
         }
+
         let has_joined = |id: &String| self.members.get(id).is_some_and(Member::has_joined);
         if !self.leader.as_ref().is_some_and(has_joined) {
             let Some(leader) = self.members.keys().find(|id| has_joined(id)).cloned() else {
@@ -765,18 +790,24 @@ impl ClassicGroup {
             };
             self.leader = Some(leader);
         }
+
         self.generation += 1;
         self.protocol = self.choose_protocol();
         self.state =
             ClassicGroupState::CompletingRebalance { sync_until: now + self.rebalance_timeout() };
+
         let mut waiting = Vec::new();
         for (id, member) in self.members.iter_mut() {
+            // A static member that has not joined is not expected to sync either.
             member.synced = !member.has_joined();
-            if let Some(to) = member.joining.take().filter(|_| !member.synced) {
+            if let Some(to) = member.joining.take()
+                && !member.synced
+            {
                 member.renew_session(now);
                 waiting.push((id.clone(), to));
             }
         }
+
         for (id, to) in waiting {
             let joined = self.current_generation(&id);
             self.responses.push(GroupResponse::Join(to, Ok(JoinResult::Joined(joined))));
@@ -793,6 +824,7 @@ impl ClassicGroup {
             .map(|(name, _)| name.as_str())
             .filter(|name| all_know(name))
             .collect();
+
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
             let choice = member
@@ -802,6 +834,7 @@ impl ClassicGroup {
                 .find(|n| candidates.contains(n));
             *votes.entry(choice?).or_default() += 1;
         }
+
         let most = votes.values().copied().max()?;
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.to_owned())
     }
@@ -821,6 +854,7 @@ impl ClassicGroup {
         if let ClassicGroupState::CompletingRebalance { sync_until } = self.state {
             self.state = ClassicGroupState::Stable { sync_until };
         }
+
         let mut waiting = Vec::new();
         for (id, member) in self.members.iter_mut() {
             if let Some(to) = member.syncing.take() {
@@ -846,14 +880,17 @@ impl ClassicGroup {
     fn current_generation(&self, member_id: &str) -> JoinedGeneration {
         let leader = self.leader.clone().unwrap_or_default();
         let protocol = self.protocol.clone().unwrap_or_default();
-        let describe = |(id, member): (&String, &Member)| {
-            (id.clone(), member.instance_id.clone(), member.metadata(&protocol))
+        let describe = |(id, member): (&String, &Member)| JoinedMember {
+            member_id: id.clone(),
+            instance_id: member.instance_id.clone(),
+            metadata: member.metadata(&protocol),
         };
         let members = if leader == member_id {
             self.members.iter().map(describe).collect()
         } else {
             Vec::new()
         };
+
         JoinedGeneration {
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),

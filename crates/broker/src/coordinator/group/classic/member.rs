@@ -163,8 +163,16 @@ pub(crate) struct JoinedGeneration {
     pub(crate) member_id: String,
     /// Whether the leader must keep the current assignment.
     pub(crate) skip_assignment: bool,
-    /// Id, instance id and metadata of each member. Empty unless the receiver is the leader.
-    pub(crate) members: Vec<(String, Option<String>, Bytes)>,
+    /// Empty unless the receiver is the leader.
+    pub(crate) members: Vec<JoinedMember>,
+}
+
+/// A member of a generation, as its leader sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct JoinedMember {
+    pub(crate) member_id: String,
+    pub(crate) instance_id: Option<String>,
+    pub(crate) metadata: Bytes,
 }
 
 /// A SyncGroup request: a member fetches its assignment. The leader's request has the assignments

@@ -1,4 +1,5 @@
-//! [`CurrentAssignment`]: the partitions that a member holds, and its next step towards the target (Kafka: `CurrentAssignmentBuilder`).
+//! [`CurrentAssignment`]: the partitions that a member holds, and its next step towards the target
+//! (Kafka: `CurrentAssignmentBuilder`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
@@ -7,7 +8,7 @@ use milena_protocol::Uuid;
 use milena_protocol::messages::consumer_group_current_member_assignment_value::{
     ConsumerGroupCurrentMemberAssignmentValue, TopicPartitions,
 };
-use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as RequestedPartitions;
+use milena_protocol::messages::consumer_group_heartbeat_request as heartbeat_request;
 
 /// Partitions, each with the member epoch in which the member got it (KIP-1251).
 type AssignmentEpochs = BTreeMap<TopicIdPartition, i32>;
@@ -94,9 +95,12 @@ impl CurrentAssignment {
             !partitions.is_empty()
                 && owned.may_include(|partition| partitions.contains_key(partition))
         };
+
+        // The member has not confirmed the last revocation yet.
         if may_own(&self.revoking) {
             return self.clone();
         }
+
         let (mut assigned, revoking): (AssignmentEpochs, _) = self
             .assigned
             .clone()
@@ -110,6 +114,7 @@ impl CurrentAssignment {
                 ..*self
             };
         }
+
         let mut state = ReconciliationState::Stable;
         for partition in target.iter().filter(|partition| !self.assigned.contains_key(partition)) {
             // A partition that this member has just revoked can be in its target again.
@@ -119,6 +124,7 @@ impl CurrentAssignment {
                 assigned.insert(*partition, target_epoch);
             }
         }
+
         let previous_epoch =
             if self.epoch == target_epoch { self.previous_epoch } else { self.epoch };
         Self { epoch: target_epoch, previous_epoch, state, assigned, revoking: BTreeMap::new() }
@@ -135,6 +141,7 @@ impl From<&CurrentAssignment> for ConsumerGroupCurrentMemberAssignmentValue {
             });
             topics.collect()
         };
+
         Self {
             member_epoch: current.epoch,
             previous_member_epoch: current.previous_epoch,
@@ -153,6 +160,7 @@ impl From<ConsumerGroupCurrentMemberAssignmentValue> for CurrentAssignment {
             let epochs = topic.assignment_epochs.into_iter().flatten().chain(repeat(epoch.max(0)));
             of_topic(topic.topic_id, topic.partitions).zip(epochs)
         };
+
         Self {
             epoch,
             previous_epoch: value.previous_member_epoch,
@@ -180,13 +188,13 @@ pub(crate) type PartitionSet = BTreeSet<TopicIdPartition>;
 
 /// The partitions that a member reports as its own. None if the request does not list them.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct OwnedPartitions<'a>(pub(crate) Option<&'a [RequestedPartitions]>);
+pub(crate) struct OwnedPartitions<'a>(pub(crate) Option<&'a [heartbeat_request::TopicPartitions]>);
 
 impl OwnedPartitions<'_> {
     /// Whether the member may own a partition for which `test` is true. Without a list, it may own
     /// any.
     pub(crate) fn may_include(self, test: impl Fn(&TopicIdPartition) -> bool) -> bool {
-        let includes = |topic: &RequestedPartitions| {
+        let includes = |topic: &heartbeat_request::TopicPartitions| {
             topic.partitions.iter().any(|partition| test(&(topic.topic_id, *partition)))
         };
         self.0.is_none_or(|topics| topics.iter().any(includes))

@@ -1,4 +1,5 @@
-//! [`ConsumerGroup`]: the state of one group of the consumer protocol, and the records that change it.
+//! [`ConsumerGroup`]: the state of one group of the consumer protocol, and the records that change
+//! it.
 
 use std::sync::{Arc, Weak};
 
@@ -102,15 +103,12 @@ impl ConsumerGroup {
 
     /// Kafka's name of the state.
     pub(crate) fn state_name(&self) -> &'static str {
+        let is_reconciled = |id: &String| self.current(id).is_reconciled_to(self.target_epoch());
         if self.members.is_empty() {
             "Empty"
         } else if self.is_assigning() {
             "Assigning"
-        } else if self
-            .members
-            .keys()
-            .all(|id| self.current(id).is_reconciled_to(self.target_epoch()))
-        {
+        } else if self.members.keys().all(is_reconciled) {
             "Stable"
         } else {
             "Reconciling"
@@ -281,6 +279,7 @@ impl GroupIndex {
                 count(self, &key, value, by);
             }
         }
+
         match value {
             Some(value) => map.insert_mut(key, value),
             None => _ = map.remove_mut(&key),
@@ -292,6 +291,7 @@ impl GroupIndex {
         if let Some(pattern) = pattern_of(member) {
             count(&mut self.patterns, pattern, by);
         }
+
         if let Some(instance) = &member.instance_id {
             if by > 0 {
                 self.instances.insert_mut(instance.clone(), id.to_owned());
@@ -299,17 +299,18 @@ impl GroupIndex {
                 self.instances.remove_mut(instance);
             }
         }
+
         if let Some(classic) = &member.classic_member_metadata {
             self.classic_members = self.classic_members.saturating_add_signed(by);
             for protocol in &classic.supported_protocols {
                 self.count_bytes(ITEM_BYTES + protocol.name.len() + protocol.metadata.len(), by);
             }
         }
+
         let texts = [&member.instance_id, &member.rack_id, &member.subscribed_topic_regex];
-        self.count_bytes(
-            texts.into_iter().flatten().chain([&member.client_id]).map(String::len).sum(),
-            by,
-        );
+        let text_bytes =
+            texts.into_iter().flatten().chain([&member.client_id]).map(String::len).sum();
+        self.count_bytes(text_bytes, by);
     }
 
     fn count_topics(&mut self, topics: &[String], by: isize) {

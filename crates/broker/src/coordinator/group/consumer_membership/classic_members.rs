@@ -42,6 +42,7 @@ pub(crate) fn join(
     if !has_common_protocol(group, join) {
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
+
     let is_new = join.member_id.is_empty();
     let id = if is_new { new_id } else { join.member_id.clone() };
     let mut draft = GroupDraft::of(&join.group_id, group);
@@ -53,19 +54,20 @@ pub(crate) fn join(
                 draft.replace_member(old_id, &id);
             }
         }
-        instance => _ = find_member(group, &id, instance)?,
+        Some(instance) => {
+            find_member(group, &id, Some(instance))?;
+        }
     }
+
     let (member, owned) =
         convert_member(context.cluster, join).ok_or(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)?;
     draft.set_member(context, &id, member)?;
     draft.update_target(context);
     draft.reconcile(context, &id, OwnedPartitions(Some(&owned)));
-    renew_session(
-        context,
-        draft.id,
-        (&id, find_member(&draft.group, &id, None)?),
-        RebalanceTimeout::Restart,
-    );
+
+    let member = find_member(&draft.group, &id, None)?;
+    renew_session(context, draft.id, &id, member, RebalanceTimeout::Restart);
+
     let generation = draft.group.current(&id).epoch;
     draft.write(context);
     Ok(JoinResult::Joined(JoinedGeneration {
@@ -95,18 +97,22 @@ pub(crate) fn sync(
 ) -> Result<SyncResult, ErrorCode> {
     let id = &sync.member_id;
     let member = find_classic_member(group, id, sync.instance_id.as_deref(), sync.generation)?;
-    if sync.protocol_type.as_ref().is_some_and(|given| given != CONSUMER_PROTOCOL_TYPE)
-        || sync.protocol.as_ref().is_some_and(|given| find_protocol(member, given).is_none())
-    {
+    let is_other_type =
+        sync.protocol_type.as_ref().is_some_and(|given| given != CONSUMER_PROTOCOL_TYPE);
+    let is_other_protocol =
+        sync.protocol.as_ref().is_some_and(|given| find_protocol(member, given).is_none());
+    if is_other_type || is_other_protocol {
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
+
     let current = group.current(id);
     // A member that must revoke partitions keeps its old epoch, and learns from this response which
     // ones.
     if current.epoch < group.target_epoch() && current.revoking.is_empty() {
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
-    renew_session(context, &sync.group_id, (id, member), RebalanceTimeout::Stop);
+
+    renew_session(context, &sync.group_id, id, member, RebalanceTimeout::Stop);
     Ok(SyncResult {
         protocol_type: sync.protocol_type.clone(),
         protocol: sync.protocol.clone(),
@@ -122,10 +128,12 @@ pub(crate) fn heartbeat(
     let group_id = &sender.group_id;
     let id = &sender.member_id;
     let member = find_classic_member(group, id, sender.instance_id.as_deref(), sender.generation)?;
+
     if group.is_assigning() || is_hash_unchecked(context, group_id) {
         // A Heartbeat shares its turn with other requests of the group, so it must not write.
         context.set_timer(GroupTimer::TargetAssignment(group_id.clone()), context.now);
     }
+
     let current = group.current(id);
     let must_join = match current.state {
         _ if current.epoch < group.target_epoch() => true,
@@ -136,8 +144,9 @@ pub(crate) fn heartbeat(
             .iter()
             .all(|wanted| current.assigned.contains_key(wanted) || !group.is_held(wanted)),
     };
+
     let rebalance = if must_join { RebalanceTimeout::Start } else { RebalanceTimeout::Keep };
-    renew_session(context, group_id, (id, member), rebalance);
+    renew_session(context, group_id, id, member, rebalance);
     if must_join { Err(ErrorCode::REBALANCE_IN_PROGRESS) } else { Ok(()) }
 }
 
@@ -151,12 +160,15 @@ pub(crate) fn leave(
     let mut draft = GroupDraft::of(group_id, group);
     let remove = |leaving: &LeavingMember| {
         let instance = leaving.instance_id.as_deref();
-        let by_instance = instance.and_then(|instance| group.static_member(instance));
-        let id = by_instance.filter(|_| leaving.member_id.is_empty()).unwrap_or(&leaving.member_id);
+        let id = match instance.and_then(|instance| group.static_member(instance)) {
+            Some(id_of_instance) if leaving.member_id.is_empty() => id_of_instance,
+            _ => &leaving.member_id,
+        };
         find_member(&draft.group, id, instance)?;
         draft.remove_member(id);
         Ok(())
     };
+
     let responses = leaving.iter().map(remove).collect();
     draft.write(context);
     responses
@@ -190,6 +202,7 @@ pub(super) fn create_or_upgrade<'a>(
     else {
         return Ok(GroupDraft::create(group_id, INITIAL_EPOCH));
     };
+
     upgrade(context, group_id, classic).map_err(|reason| {
         let message =
             format!("Cannot upgrade classic group {group_id:.200} to a consumer group: {reason}.");
@@ -210,10 +223,12 @@ fn upgrade<'a>(
     } else if classic.member_count() > config.max_size {
         return Err("it has more members than group.consumer.max.size");
     }
+
     // Members only get assignments that are in the log, and they may keep them during a rebalance.
     let written = context.state.classic(group_id).into_iter().flat_map(|record| &record.members);
     let assignments: BTreeMap<_, _> =
         written.map(|member| (&member.member_id, &member.assignment)).collect();
+
     let epoch = classic.generation();
     let mut draft = GroupDraft::create(group_id, epoch.max(INITIAL_EPOCH));
     let mut owners = Vec::new();
@@ -230,20 +245,20 @@ fn upgrade<'a>(
         if target.iter().any(|partition| draft.group.is_held(partition)) {
             return Err("a custom assignor gives a partition to several members");
         }
+
         let assigned = target.iter().copied().zip(repeat(epoch)).collect();
         draft.apply(ConsumerGroupRecord::Member(id.clone(), Some(Box::new(member))));
         draft.apply(ConsumerGroupRecord::Target(id.clone(), Some(target)));
-        draft.set_current(
-            &id,
-            CurrentAssignment {
-                epoch,
-                previous_epoch: epoch,
-                assigned,
-                ..CurrentAssignment::empty()
-            },
-        );
+        let current = CurrentAssignment {
+            epoch,
+            previous_epoch: epoch,
+            assigned,
+            ..CurrentAssignment::empty()
+        };
+        draft.set_current(&id, current);
         owners.push((id, owned));
     }
+
     // Between the two rounds of a cooperative rebalance, members still own partitions that are in
     // no assignment.
     for (id, owned) in owners {
@@ -252,12 +267,11 @@ fn upgrade<'a>(
             owned.filter(|partition| !draft.group.is_held(partition)).zip(repeat(epoch)).collect();
         if !revoking.is_empty() {
             let state = ReconciliationState::UnrevokedPartitions;
-            draft.set_current(
-                &id,
-                CurrentAssignment { state, revoking, ..draft.group.current(&id).clone() },
-            );
+            let current = CurrentAssignment { state, revoking, ..draft.group.current(&id).clone() };
+            draft.set_current(&id, current);
         }
     }
+
     draft.needs_epoch = true;
     Ok(draft)
 }
@@ -270,6 +284,7 @@ fn decode_assignment(cluster: &ClusterState, bytes: &Bytes) -> Result<PartitionS
             "a custom assignor with user data is in use; switch to a standard assignor first",
         );
     }
+
     let topics = assignment.assigned_partitions.into_iter();
     let existing = topics
         .filter_map(|topic| Some(of_topic(cluster.topics.get(&topic.topic)?.id, topic.partitions)));
@@ -282,9 +297,10 @@ pub(super) fn convert_member(
     cluster: &ClusterState,
     join: &JoinGroup,
 ) -> Option<(ConsumerMember, Vec<TopicPartitions>)> {
-    let mut subscription: ConsumerProtocolSubscription =
-        decode_embedded(&join.protocols.first()?.1)?;
+    let (_, metadata) = join.protocols.first()?;
+    let mut subscription: ConsumerProtocolSubscription = decode_embedded(metadata)?;
     subscription.topics.sort_unstable();
+
     let millis = |timeout: Duration| i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
     // Copy the bytes, because a slice would keep the whole request in memory.
     let protocols = join.protocols.iter().map(|(name, metadata)| ClassicProtocol {
@@ -305,6 +321,7 @@ pub(super) fn convert_member(
             supported_protocols: protocols.collect(),
         }),
     };
+
     let owned = subscription.owned_partitions.into_iter().filter_map(|owned| {
         Some(TopicPartitions {
             topic_id: cluster.topics.get(&owned.topic)?.id,

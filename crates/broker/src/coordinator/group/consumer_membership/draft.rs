@@ -1,5 +1,5 @@
-//! [`GroupDraft`]: a consumer group or a share group while an operation changes it, with the deadlines of its members, and its conversion
-//! into a classic group.
+//! [`GroupDraft`]: a consumer group or a share group while an operation changes it, with the
+//! deadlines of its members, and its conversion into a classic group.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -100,6 +100,7 @@ impl<'a> GroupDraft<'a> {
         let full = |message| Err(GroupRefusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         member.subscribed_topic_names.sort_unstable();
         member.subscribed_topic_names.dedup();
+
         // A new pattern raises the epoch when it is resolved.
         let is_resolved = !self.group.has_unresolved_pattern(&member);
         let (group_type, max_size) = match self.share_topics {
@@ -120,6 +121,7 @@ impl<'a> GroupDraft<'a> {
             }
             None => is_resolved || !member.subscribed_topic_names.is_empty(),
         };
+
         let bytes_before = self.group.bytes();
         self.apply(ConsumerGroupRecord::Member(id.to_owned(), Some(Box::new(member))));
         if self.group.bytes() > bytes_before && context.state.bytes > MAX_STATE_BYTES {
@@ -137,9 +139,9 @@ impl<'a> GroupDraft<'a> {
     }
 
     pub(super) fn remove_member(&mut self, id: &str) {
-        ConsumerGroupRecord::member_tombstones(id)
-            .into_iter()
-            .for_each(|record| self.apply(record));
+        for record in ConsumerGroupRecord::member_tombstones(id) {
+            self.apply(record);
+        }
         self.needs_epoch = true;
     }
 
@@ -150,9 +152,10 @@ impl<'a> GroupDraft<'a> {
         let member = self.group.members.get(old_id).cloned().map(Box::new);
         let target = self.group.target(old_id).clone();
         let current = self.group.current(old_id).for_successor(JOIN_EPOCH);
-        ConsumerGroupRecord::member_tombstones(old_id)
-            .into_iter()
-            .for_each(|record| self.apply(record));
+
+        for record in ConsumerGroupRecord::member_tombstones(old_id) {
+            self.apply(record);
+        }
         self.apply(ConsumerGroupRecord::Member(new_id.to_owned(), member));
         self.apply(ConsumerGroupRecord::Target(new_id.to_owned(), Some(target)));
         self.set_current(new_id, current);
@@ -167,16 +170,16 @@ impl<'a> GroupDraft<'a> {
         if !self.group.is_assigning() {
             return;
         }
+
         let interval = times_of(context, self.id).assignment_interval.min(MAX_TIMEOUT);
         // A timestamp in the future, from a coordinator with another clock, delays nothing.
         let age = u64::try_from(context.now_ms.saturating_sub(self.group.assigned_at_ms()));
         let wait = interval.saturating_sub(age.map_or(interval, Duration::from_millis));
+
         // The first target of a share group is empty, because no partition is initialized yet.
-        let is_first = self
-            .group
-            .targets
-            .values()
-            .all(|target| self.share_topics.is_some() && target.is_empty());
+        let is_share_group = self.share_topics.is_some();
+        let is_first =
+            self.group.targets.values().all(|target| is_share_group && target.is_empty());
         if wait.is_zero() || is_first {
             self.compute_target(context);
         } else {
@@ -188,6 +191,7 @@ impl<'a> GroupDraft<'a> {
         if self.needs_epoch {
             self.remove_unused_patterns();
         }
+
         let metadata_hash = metadata_hash(context, &self.group);
         if std::mem::take(&mut self.needs_epoch) || metadata_hash != self.group.metadata_hash() {
             let epoch = self.group.epoch().saturating_add(1);
@@ -219,7 +223,9 @@ impl<'a> GroupDraft<'a> {
             target: group.target(member_id),
         });
         let mut subscribers: Vec<_> = subscribers.collect();
+
         let targets = if let Some(topics) = self.share_topics {
+            // A partition of a share group can be assigned only when its state is initialized.
             for subscriber in &mut subscribers {
                 subscriber.topics.retain(|id, size| {
                     *size = topics.get(id).map_or(0, ShareTopic::assignable_partitions);
@@ -230,6 +236,7 @@ impl<'a> GroupDraft<'a> {
         } else {
             assign(choose_assignor(context, &group), &subscribers)
         };
+
         for (id, target) in group.members.keys().zip(targets) {
             if group.targets.get(id) != Some(&target) {
                 self.apply(ConsumerGroupRecord::Target(id.clone(), Some(target)));
@@ -258,13 +265,17 @@ impl<'a> GroupDraft<'a> {
         if current.is_reconciled_to(group.target_epoch()) && self.records.is_empty() {
             return false;
         }
+
         let mut target = Cow::Borrowed(group.target(id));
-        if let Some(member) = group.members.get(id).filter(|_| group.is_assigning()) {
+        if group.is_assigning()
+            && let Some(member) = group.members.get(id)
+        {
             // The target may be older than the member's subscription, so drop the topics that it no
             // longer subscribes to.
             let topics = topic_sizes(context.cluster, group, member);
             target.to_mut().retain(|(topic_id, _)| topics.contains_key(topic_id));
         }
+
         let epoch = group.target_epoch();
         let next = if self.share_topics.is_some() {
             let previous_epoch =
@@ -273,6 +284,7 @@ impl<'a> GroupDraft<'a> {
         } else {
             current.next(epoch, &target, owned, |partition| group.is_held(partition))
         };
+
         let has_changed = !next.assigned.keys().eq(current.assigned.keys());
         self.set_current(id, next);
         has_changed
@@ -287,6 +299,7 @@ impl<'a> GroupDraft<'a> {
         if self.records.is_empty() || try_downgrade(context, self.id, &self.group) {
             return;
         }
+
         if context.state.classic(self.id).is_some() {
             context.write(GroupRecord::classic(self.id, None));
         }
@@ -303,6 +316,7 @@ impl<'a> GroupDraft<'a> {
                 }
             });
         }
+
         for record in self.records {
             context.write(match self.share_topics {
                 Some(_) => {
@@ -346,7 +360,8 @@ pub(super) fn times_of(context: &GroupContext<'_>, group_id: &str) -> ConsumerGr
 pub(super) fn renew_session(
     context: &mut GroupContext<'_>,
     group_id: &str,
-    (member_id, member): (&str, &ConsumerMember),
+    member_id: &str,
+    member: &ConsumerMember,
     rebalance: RebalanceTimeout,
 ) {
     let now = context.now;
@@ -355,6 +370,7 @@ pub(super) fn renew_session(
         Some(classic) => after(classic.session_timeout_ms),
         None => now + times_of(context, group_id).session_timeout.min(MAX_TIMEOUT),
     };
+
     let deadlines =
         &mut context.transient.consumer.entry(group_id.to_owned()).or_default().deadlines;
     let running = deadlines.get(member_id).and_then(|before| before.rebalance);
@@ -364,12 +380,11 @@ pub(super) fn renew_session(
         RebalanceTimeout::Restart => Some(after(member.rebalance_timeout_ms)),
         RebalanceTimeout::Keep => running,
     };
+
     let next = MemberDeadlines { session, rebalance };
     // A later deadline does not move the timer: when that fires, it finds the new deadline.
-    if deadlines
-        .insert(member_id.to_owned(), next)
-        .is_none_or(|before| next.first() < before.first())
-    {
+    let before = deadlines.insert(member_id.to_owned(), next);
+    if before.is_none_or(|before| next.first() < before.first()) {
         context.set_timer(
             GroupTimer::ConsumerMember(group_id.to_owned(), member_id.to_owned()),
             next.first(),
@@ -384,13 +399,14 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
         let is_revoking = !group.current(id).revoking.is_empty();
         let rebalance =
             if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
-        renew_session(context, group_id, (id, member), rebalance);
+        renew_session(context, group_id, id, member, rebalance);
     }
+
     // As in Kafka, assignments without a member record expire like members. Otherwise they would
     // hold their partitions forever.
     let unknown = ConsumerMember { classic_member_metadata: None, ..Default::default() };
     for id in group.orphans() {
-        renew_session(context, group_id, (id, &unknown), RebalanceTimeout::Stop);
+        renew_session(context, group_id, id, &unknown, RebalanceTimeout::Stop);
     }
 }
 
@@ -407,8 +423,10 @@ pub(super) fn try_downgrade(
     if !is_allowed || !changed.has_only_classic_members() {
         return false;
     }
+
     let Some(stored) = context.state.consumer(group_id) else { return false };
     let Some(record) = classic_record(context, changed, stored.epoch()) else { return false };
+
     replace_group(context, group_id, stored, record);
     let group_id = group_id.to_owned();
     context.after_write(move |context, outcome| {
@@ -439,12 +457,8 @@ pub(super) fn find_protocol<'a>(
     member: &'a ConsumerMember,
     name: &str,
 ) -> Option<&'a ClassicProtocol> {
-    member
-        .classic_member_metadata
-        .as_ref()?
-        .supported_protocols
-        .iter()
-        .find(|protocol| protocol.name == name)
+    let classic = member.classic_member_metadata.as_ref()?;
+    classic.supported_protocols.iter().find(|protocol| protocol.name == name)
 }
 
 fn replace_group(
@@ -453,9 +467,9 @@ fn replace_group(
     stored: &ConsumerGroup,
     record: GroupMetadataValue,
 ) {
-    stored
-        .tombstones()
-        .for_each(|record| context.write(GroupRecord::Consumer(group_id.to_owned(), record)));
+    for tombstone in stored.tombstones() {
+        context.write(GroupRecord::Consumer(group_id.to_owned(), tombstone));
+    }
     context.write(GroupRecord::classic(group_id, Some(record)));
 }
 
@@ -482,6 +496,7 @@ fn classic_record(
     let is_common =
         |name: &&String| group.members.values().all(|member| find_protocol(member, name).is_some());
     let protocol = candidates.iter().map(|protocol| &protocol.name).find(is_common)?;
+
     let names = AssignedTopicNames::new(context.cluster, group);
     let members = group.members.iter().map(|(id, member)| {
         Some(MemberMetadata {

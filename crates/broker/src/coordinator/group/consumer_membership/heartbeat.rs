@@ -47,17 +47,18 @@ fn handle(
     heartbeat: &ConsumerHeartbeat,
 ) -> Result<ConsumerGroupHeartbeatResponse, GroupRefusal> {
     heartbeat.validate(&context.config.broker.consumer)?;
+
     let request = &heartbeat.request;
+    let may_create =
+        || request.member_epoch == JOIN_EPOCH && context.state.share(&request.group_id).is_none();
     let mut draft = match find_group(context, &request.group_id) {
-        Err(_)
-            if request.member_epoch == JOIN_EPOCH
-                && context.state.share(&request.group_id).is_none() =>
-        {
-            create_or_upgrade(context, &request.group_id)?
-        }
-        group => GroupDraft::of(&request.group_id, group?),
+        Ok(group) => GroupDraft::of(&request.group_id, group),
+        Err(_) if may_create() => create_or_upgrade(context, &request.group_id)?,
+        Err(refusal) => return Err(refusal),
     };
-    let (member_epoch, assignment) = if request.member_epoch < JOIN_EPOCH {
+
+    let is_leaving = request.member_epoch < JOIN_EPOCH;
+    let (member_epoch, assignment) = if is_leaving {
         leave(context, &mut draft, request)?;
         (request.member_epoch, None)
     } else {
@@ -68,9 +69,11 @@ fn handle(
         reconciled
     };
     draft.write(context);
-    let interval = match request.member_epoch {
-        ..JOIN_EPOCH => Duration::ZERO,
-        _ => context.config.consumer_times(&request.group_id).heartbeat_interval,
+
+    let interval = if is_leaving {
+        Duration::ZERO
+    } else {
+        context.config.consumer_times(&request.group_id).heartbeat_interval
     };
     Ok(ConsumerGroupHeartbeatResponse {
         member_id: Some(request.member_id.clone()),
@@ -89,7 +92,7 @@ fn leave(
     let id = &request.member_id;
     let member = find_member(&draft.group, id, request.instance_id.as_deref())?;
     if request.member_epoch == STATIC_LEAVE_EPOCH {
-        renew_session(context, draft.id, (id, member), RebalanceTimeout::Stop);
+        renew_session(context, draft.id, id, member, RebalanceTimeout::Stop);
         draft.set_current(id, draft.group.current(id).for_successor(STATIC_LEAVE_EPOCH));
     } else {
         draft.remove_member(id);
@@ -126,8 +129,10 @@ fn update_member(
         }
         merge_fields(before, heartbeat)
     };
-    if let Some(pattern) =
-        pattern_of(&member).filter(|own| !draft.group.subscribed_patterns().contains_key(*own))
+
+    // A pattern that the group already has was checked when its first member sent it.
+    if let Some(pattern) = pattern_of(&member)
+        && !draft.group.subscribed_patterns().contains_key(pattern)
     {
         compile_pattern(pattern).map_err(|reason| {
             let message = format!(
@@ -136,6 +141,7 @@ fn update_member(
             GroupRefusal::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
         })?;
     }
+
     draft.set_member(context, id, member)
 }
 
@@ -146,6 +152,7 @@ fn take_over_instance(
 ) -> Result<(), GroupRefusal> {
     let Some(instance) = &request.instance_id else { return Ok(()) };
     let Some(owner) = draft.group.static_member(instance).cloned() else { return Ok(()) };
+
     // A static classic member sends no request when it stops.
     if draft.group.current(&owner).epoch == STATIC_LEAVE_EPOCH || draft.group.is_classic(&owner) {
         draft.replace_member(&owner, &request.member_id);
@@ -199,19 +206,26 @@ fn reconcile(
     let has_missed_response = request.member_epoch != draft.group.current(id).epoch;
     let has_changed =
         draft.reconcile(context, id, OwnedPartitions(request.topic_partitions.as_deref()));
+
     let current = draft.group.current(id);
-    let rebalance = match (current.revoking.is_empty(), has_changed) {
-        (true, _) => RebalanceTimeout::Stop,
-        (false, true) => RebalanceTimeout::Restart,
-        (false, false) => RebalanceTimeout::Start,
+    let rebalance = if current.revoking.is_empty() {
+        RebalanceTimeout::Stop
+    } else if has_changed {
+        RebalanceTimeout::Restart
+    } else {
+        RebalanceTimeout::Start
     };
-    renew_session(context, draft.id, (id, find_member(&draft.group, id, None)?), rebalance);
-    let assignment = (has_changed || has_missed_response || heartbeat.is_full()).then(|| {
-        let topics = by_topic(current.assigned.keys());
-        let topics = topics.map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
-        Assignment { topic_partitions: topics.collect() }
-    });
-    Ok((current.epoch, assignment))
+    let member = find_member(&draft.group, id, None)?;
+    renew_session(context, draft.id, id, member, rebalance);
+
+    let needs_assignment = has_changed || has_missed_response || heartbeat.is_full();
+    if !needs_assignment {
+        return Ok((current.epoch, None));
+    }
+
+    let topics = by_topic(current.assigned.keys());
+    let topics = topics.map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
+    Ok((current.epoch, Some(Assignment { topic_partitions: topics.collect() })))
 }
 
 /// The shortest time before changes of the cluster cause another resolution.
@@ -230,6 +244,7 @@ pub(super) fn refresh_patterns(
         return;
     }
     let Some(sessions) = context.transient.consumer.get_mut(draft.id) else { return };
+
     let is_old = sessions.resolved.as_ref().is_none_or(|(at, cluster)| {
         let age = context.now - *at;
         age >= context.config.broker.consumer.regex_refresh_interval
@@ -237,12 +252,15 @@ pub(super) fn refresh_patterns(
     });
     let has_new = patterns.keys().any(|pattern| !draft.group.patterns.contains_key(pattern));
     let acls = context.config.overrides.load().acls.version;
-    if sessions.is_resolving || !(is_old || has_new || acls != sessions.resolved_acls) {
+    let is_due = is_old || has_new || acls != sessions.resolved_acls;
+    if sessions.is_resolving || !is_due {
         return;
     }
+
     sessions.is_resolving = true;
     sessions.resolved_acls = acls;
     sessions.resolved = Some((context.now, SeenCluster::new(context.cluster)));
+
     let group_id = draft.id.to_owned();
     let patterns = patterns.clone();
     let cluster = Arc::clone(context.cluster);
@@ -304,6 +322,7 @@ fn write_resolved(
         }
         draft.write(context);
     }
+
     context.after_write(move |context, outcome| {
         if let Some(sessions) = context.transient.consumer.get_mut(&group_id) {
             sessions.is_resolving = false;
@@ -335,10 +354,12 @@ pub(crate) fn expire_member(context: &mut GroupContext<'_>, group_id: String, me
         }
         return;
     };
+
     if !group.is_classic(&member_id) && group.current(&member_id).revoking.is_empty() {
         // The write that began the revocation may have been refused.
         deadlines.rebalance = None;
     }
+
     let mut next = deadlines.first();
     if next <= context.now {
         let timeout = if deadlines.session <= context.now { "session" } else { "rebalance" };
@@ -346,6 +367,7 @@ pub(crate) fn expire_member(context: &mut GroupContext<'_>, group_id: String, me
         let mut draft = GroupDraft::of_any_type(context, &group_id, group);
         draft.remove_member(&member_id);
         draft.write(context);
+        // If the write succeeds, this timer only removes the member's deadlines.
         next = context.now + RETRY_BACKOFF;
     }
     context.set_timer(GroupTimer::ConsumerMember(group_id, member_id), next);

@@ -39,6 +39,7 @@ impl ConsumerHeartbeat {
         let epoch = request.member_epoch;
         let joins = request.member_epoch == JOIN_EPOCH;
         let owns_nothing = request.topic_partitions.as_ref().is_some_and(Vec::is_empty);
+
         let faults = [
             (is_blank(&request.member_id), "MemberId is empty."),
             (is_blank(&request.group_id), "GroupId is empty."),
@@ -62,6 +63,7 @@ impl ConsumerHeartbeat {
         if let Some((_, message)) = faults.into_iter().find(|(applies, _)| *applies) {
             return Err(GroupRefusal::new(ErrorCode::INVALID_REQUEST, message));
         }
+
         let known = || config.assignors.iter().map(|assignor| assignor.name());
         match &request.server_assignor {
             Some(name) if known().all(|known| known != name) => {
@@ -156,6 +158,7 @@ pub(super) fn find_member<'a>(
             return Err(GroupRefusal::new(ErrorCode::FENCED_INSTANCE_ID, message));
         }
     }
+
     group.members.get(member_id).ok_or_else(|| unknown(format!("member {member_id:.200}")))
 }
 
@@ -167,11 +170,11 @@ pub(super) fn check_epoch(
     owned: OwnedPartitions<'_>,
 ) -> Result<(), GroupRefusal> {
     let owns_too_much = || owned.may_include(|partition| !current.assigned.contains_key(partition));
-    if epoch == current.epoch
-        || (epoch < current.epoch && epoch == current.previous_epoch && !owns_too_much())
-    {
+    let has_missed_response = epoch < current.epoch && epoch == current.previous_epoch;
+    if epoch == current.epoch || (has_missed_response && !owns_too_much()) {
         return Ok(());
     }
+
     let message = format!(
         "The member has epoch {epoch}, but the coordinator expects {}. The member must give up \
          its partitions and join again.",
@@ -191,10 +194,12 @@ pub(crate) fn check_commit(
     if epoch < 0 && group.members.is_empty() {
         return Ok(());
     }
+
     find_member(group, id, None)?;
     if !committer.supports_member_epochs && !group.is_classic(id) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
+
     // A commit can race with the heartbeat that raises the epoch. It is safe if no other member had
     // the partition since (KIP-1251).
     let current = group.current(id);

@@ -74,33 +74,35 @@ fn handle(
     if request.member_epoch != JOIN_EPOCH && context.state.share(&request.group_id).is_none() {
         return Err(group_not_found(context, &request.group_id, "share"));
     }
+
     let mut draft = find_or_create(context, &request.group_id)?;
     let member_id = Some(id.clone());
     if request.member_epoch == LEAVE_EPOCH {
         find_member(&draft.group, id, None)?;
         draft.remove_member(id);
         draft.write(context);
-        return Ok((
-            ShareGroupHeartbeatResponse {
-                member_id,
-                member_epoch: LEAVE_EPOCH,
-                ..Default::default()
-            },
-            None,
-        ));
+        let response = ShareGroupHeartbeatResponse {
+            member_id,
+            member_epoch: LEAVE_EPOCH,
+            ..Default::default()
+        };
+        return Ok((response, None));
     }
+
     update_member(context, &mut draft, heartbeat)?;
     draft.update_target(context);
     let has_changed = draft.reconcile(context, id, NOT_OWNED);
+
     let current = draft.group.current(id);
-    let may_not_know = has_changed
+    let needs_assignment = has_changed
         || request.member_epoch != current.epoch
         || request.subscribed_topic_names.is_some();
-    let assignment = may_not_know.then(|| Assignment {
+    let assignment = needs_assignment.then(|| Assignment {
         topic_partitions: by_topic(current.held())
             .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
             .collect(),
     });
+
     let mut interval = context.config.share_times(draft.id).heartbeat_interval;
     if draft.group.is_assigning() || has_uninitialized_topic(context, &draft) {
         interval = interval.min(ASSIGNING_INTERVAL);
@@ -112,17 +114,19 @@ fn handle(
         assignment,
         ..Default::default()
     };
+
     let change = begin_initialization(context, &draft);
     draft.write(context);
-    let group_id = request.group_id.clone();
-    let id = id.clone();
+
     // The session timeout depends on the type of the group, which a new group has only after the
     // write.
+    let group_id = request.group_id.clone();
+    let id = id.clone();
     context.after_write(move |context, _| {
-        if let Some(member) =
-            context.state.membership(&group_id).and_then(|group| group.members.get(&id))
+        if let Some(group) = context.state.membership(&group_id)
+            && let Some(member) = group.members.get(&id)
         {
-            renew_session(context, &group_id, (&id, member), RebalanceTimeout::Stop);
+            renew_session(context, &group_id, &id, member, RebalanceTimeout::Stop);
         }
     });
     Ok((response, change))
@@ -140,6 +144,7 @@ fn update_member(
         find_member(&draft.group, id, None)?;
         check_epoch(draft.group.current(id), request.member_epoch, NOT_OWNED)?;
     }
+
     let before = draft.group.members.get(id);
     let names = request
         .subscribed_topic_names
@@ -168,6 +173,7 @@ pub(crate) fn describe(context: &GroupContext<'_>, group_id: &str) -> DescribedG
             ..dead
         };
     };
+
     let group = &share.membership;
     let names = AssignedTopicNames::new(context.cluster, group);
     let members = group.members.iter().map(|(id, member)| {
@@ -188,6 +194,7 @@ pub(crate) fn describe(context: &GroupContext<'_>, group_id: &str) -> DescribedG
             assignment: described::Assignment { topic_partitions: topics.collect() },
         }
     });
+
     DescribedGroup {
         group_state: share.state_name().to_owned(),
         group_epoch: group.epoch(),

@@ -103,13 +103,13 @@ pub(super) fn begin_initialization(
     if is_checked && !has_uninitialized_topic(context, draft) {
         return None;
     }
+
     let mut plan = ChangePlan::new(context, draft.id).ok()?;
-    for (name, topic) in draft
-        .group
-        .subscribed_topics()
-        .filter_map(|name| context.cluster.topics.get_key_value(name))
-    {
-        partitions_of(topic).for_each(|partition| plan.initialize(name, partition));
+    for name in draft.group.subscribed_topics() {
+        let Some(topic) = context.cluster.topics.get(name) else { continue };
+        for partition in partitions_of(topic) {
+            plan.initialize(name, partition);
+        }
     }
     Some(plan.begin(context, draft.id))
 }
@@ -127,18 +127,19 @@ pub(crate) fn begin_alter(
     } else if context.state.bytes > MAX_STATE_BYTES {
         return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
     }
+
     let mut plan = ChangePlan::new(context, group_id)?;
     for AlterShareGroupOffsetsRequestTopic { topic_name, partitions } in topics {
         let Some(topic) = context.cluster.topics.get(topic_name) else { continue };
-        for altered in
-            partitions.iter().filter(|altered| topic.partition(altered.partition_index).is_some())
-        {
-            plan.initialize(topic_name, (topic.id, altered.partition_index));
-            plan.change
-                .start_offsets
-                .insert((topic.id, altered.partition_index), altered.start_offset);
+        for altered in partitions {
+            if topic.partition(altered.partition_index).is_some() {
+                let partition = (topic.id, altered.partition_index);
+                plan.initialize(topic_name, partition);
+                plan.change.start_offsets.insert(partition, altered.start_offset);
+            }
         }
     }
+
     if topics.iter().any(|topic| context.cluster.topics.contains_key(&topic.topic_name)) {
         draft.write(context);
     }
@@ -152,13 +153,13 @@ pub(crate) fn begin_delete(
     names: Option<&BTreeSet<String>>,
 ) -> Result<ShareStateChange, ErrorCode> {
     find_empty(context, group_id)?;
+
     let mut plan = ChangePlan::new(context, group_id)?;
-    for topic in plan
-        .topics
-        .values_mut()
-        .filter(|topic| names.is_none_or(|names| names.contains(&topic.name)))
-    {
-        *topic = ShareTopic { name: topic.name.clone(), is_deleting: true, ..Default::default() };
+    for topic in plan.topics.values_mut() {
+        if names.is_none_or(|names| names.contains(&topic.name)) {
+            *topic =
+                ShareTopic { name: topic.name.clone(), is_deleting: true, ..Default::default() };
+        }
     }
     Ok(plan.begin(context, group_id))
 }
@@ -175,18 +176,23 @@ pub(crate) fn complete(
     if let Some(sessions) = context.transient.consumer.get_mut(group_id) {
         sessions.has_share_state = true;
     }
+
     let mut topics = group.topics.clone();
     topics.retain(|id, topic| {
+        // A deletion always covers a whole topic, so its first partition stands for all.
         if change.deleted.contains(&(*id, 0)) {
             topic.is_deleting = false;
             topic.initialized.clear();
         }
+
         let is_done =
             |number: &i32| !topic.is_deleting && change.initialized.contains(&(*id, *number));
         topic.initialized.extend(topic.initializing.iter().copied().filter(is_done));
         topic.initializing.retain(|number| !is_done(number));
+
         topic.is_deleting || topic.initializing.len() + topic.initialized.len() > 0
     });
+
     if topics != group.topics {
         let mut draft = GroupDraft::of(group_id, &group.membership);
         draft.share_topics = Some(&topics);
@@ -204,9 +210,10 @@ pub(crate) fn delete_group(
     if !find_empty(context, group_id)?.topics.is_empty() {
         return Err(ErrorCode::NON_EMPTY_GROUP);
     }
+
     for record in [ConsumerGroupRecord::TargetEpoch(None), ConsumerGroupRecord::Epoch(None)] {
-        context
-            .write(GroupRecord::Share(group_id.to_owned(), ShareGroupRecord::Membership(record)));
+        let record = ShareGroupRecord::Membership(record);
+        context.write(GroupRecord::Share(group_id.to_owned(), record));
     }
     Ok(())
 }
@@ -220,11 +227,8 @@ struct ChangePlan {
 impl ChangePlan {
     /// Fails with a retriable error while another change is running.
     fn new(context: &GroupContext<'_>, group_id: &str) -> Result<Self, ErrorCode> {
-        if context
-            .transient
-            .share_changes
-            .get(group_id)
-            .is_some_and(|lost_at| context.now < *lost_at)
+        if let Some(lost_at) = context.transient.share_changes.get(group_id)
+            && context.now < *lost_at
         {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
@@ -251,12 +255,14 @@ impl ChangePlan {
         self.change.deleted = deleting
             .flat_map(|topic| partitions_of(&context.cluster.topics[&topic.name]))
             .collect();
+
         let group_id = group_id.to_owned();
-        if self.topics != *context.state.share(&group_id).map_or(&NO_TOPICS, |group| &group.topics)
-        {
-            context
-                .write(GroupRecord::Share(group_id.clone(), ShareGroupRecord::Topics(self.topics)));
+        let stored = context.state.share(&group_id).map_or(&NO_TOPICS, |group| &group.topics);
+        if self.topics != *stored {
+            let record = ShareGroupRecord::Topics(self.topics);
+            context.write(GroupRecord::Share(group_id.clone(), record));
         }
+
         context.transient.share_changes.insert(group_id.clone(), context.now + CHANGE_TIMEOUT);
         context.after_write(move |context, outcome| {
             if outcome.is_err() {

@@ -22,18 +22,20 @@ const FNV_PRIME: i64 = 0x0100_0000_01b3;
 /// The hash is in the log, so it must be the same in every process. Kafka uses another function:
 /// that costs a group one epoch when its log moves between Kafka and this broker.
 pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -> i64 {
-    let mut hash = 0;
+    let mut hash: i64 = 0;
     let mut add = |bytes: &[u8]| {
-        hash = bytes
-            .iter()
-            .fold(hash, |hash: i64, byte| (hash ^ i64::from(*byte)).wrapping_mul(FNV_PRIME));
+        for byte in bytes {
+            hash = (hash ^ i64::from(*byte)).wrapping_mul(FNV_PRIME);
+        }
     };
+
     for topic in group.subscribed_topics().filter_map(|name| context.cluster.topics.get(name)) {
         add(&topic.id.0);
         add(&(topic.partitions.len() as u64).to_be_bytes());
         if context.racks.is_empty() {
             continue;
         }
+
         for partition in &topic.partitions {
             let racks: BTreeSet<_> =
                 partition.replicas.iter().filter_map(|id| context.racks.get(id)).collect();
@@ -46,11 +48,8 @@ pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -
 
 /// Whether the cluster has changed since the group's metadata hash was last found correct.
 pub(super) fn is_hash_unchecked(context: &GroupContext<'_>, group_id: &str) -> bool {
-    context
-        .transient
-        .consumer
-        .get(group_id)
-        .is_none_or(|sessions| !sessions.hashed.is(context.cluster))
+    let sessions = context.transient.consumer.get(group_id);
+    sessions.is_none_or(|sessions| !sessions.hashed.is(context.cluster))
 }
 
 /// Returns the existing topics to which a member subscribes, with their partition counts.
@@ -78,8 +77,13 @@ impl<'a> AssignedTopicNames<'a> {
 
     /// Returns the name of a topic; None if it was deleted.
     pub(super) fn get(&self, id: Uuid) -> Option<String> {
+        if let Some(&name) = self.subscribed.get(&id) {
+            return Some(name.clone());
+        }
+
         // The slow search is for topics that a member still holds after it has unsubscribed.
-        self.subscribed.get(&id).copied().or_else(|| Some(self.cluster.topic_by_id(id)?.0)).cloned()
+        let (name, _) = self.cluster.topic_by_id(id)?;
+        Some(name.clone())
     }
 
     /// Encodes an assignment for a classic member.

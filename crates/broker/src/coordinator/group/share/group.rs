@@ -1,4 +1,5 @@
-//! [`ShareGroup`]: the state of one share group, and its records in `__consumer_offsets`, in Kafka's own format.
+//! [`ShareGroup`]: the state of one share group, and its records in `__consumer_offsets`, in
+//! Kafka's own format.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,14 +92,12 @@ pub(crate) fn encode_share(
     let record = match record {
         ShareGroupRecord::Membership(record) => record.clone(),
         ShareGroupRecord::Topics(topics) => {
-            let value = (!topics.is_empty()).then(|| topics_to_value(topics));
-            return encode(
-                &ShareGroupStatePartitionMetadataKey { group_id },
-                value.as_ref(),
-                VERSION,
-            );
+            let key = ShareGroupStatePartitionMetadataKey { group_id };
+            let value = if topics.is_empty() { None } else { Some(topics_to_value(topics)) };
+            return encode(&key, value.as_ref(), VERSION);
         }
     };
+
     match record {
         ConsumerGroupRecord::Epoch(value) => {
             let value = value.map(|value| ShareGroupMetadataValue {
@@ -134,11 +133,8 @@ pub(crate) fn encode_share(
                     .map(|(topic_id, partitions)| TopicPartition { topic_id, partitions })
                     .collect(),
             });
-            encode(
-                &ShareGroupTargetAssignmentMemberKey { group_id, member_id },
-                value.as_ref(),
-                VERSION,
-            )
+            let key = ShareGroupTargetAssignmentMemberKey { group_id, member_id };
+            encode(&key, value.as_ref(), VERSION)
         }
         ConsumerGroupRecord::Current(member_id, current) => {
             let value = current.map(|current| ShareGroupCurrentMemberAssignmentValue {
@@ -149,11 +145,8 @@ pub(crate) fn encode_share(
                     .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
                     .collect(),
             });
-            encode(
-                &ShareGroupCurrentMemberAssignmentKey { group_id, member_id },
-                value.as_ref(),
-                VERSION,
-            )
+            let key = ShareGroupCurrentMemberAssignmentKey { group_id, member_id };
+            encode(&key, value.as_ref(), VERSION)
         }
         ConsumerGroupRecord::PartitionMetadata | ConsumerGroupRecord::Pattern(..) => {
             unreachable!("no operation on a share group writes {record:?}")
@@ -169,14 +162,13 @@ pub(crate) fn decode_share(
 ) -> Result<Option<(String, ShareGroupRecord)>, DecodeError> {
     let (group_id, record) = match record_type {
         ShareGroupMetadataKey::RECORD_TYPE => {
-            let value =
-                decode_value(value)?.map(|ShareGroupMetadataValue { epoch, metadata_hash }| {
-                    ConsumerGroupMetadataValue { epoch, metadata_hash }
-                });
-            (
-                ShareGroupMetadataKey::decode(key, KEY_VERSION)?.group_id,
-                ConsumerGroupRecord::Epoch(value),
-            )
+            let value: Option<ShareGroupMetadataValue> = decode_value(value)?;
+            let value = value.map(|value| ConsumerGroupMetadataValue {
+                epoch: value.epoch,
+                metadata_hash: value.metadata_hash,
+            });
+            let key = ShareGroupMetadataKey::decode(key, KEY_VERSION)?;
+            (key.group_id, ConsumerGroupRecord::Epoch(value))
         }
         ShareGroupMemberMetadataKey::RECORD_TYPE => {
             let key = ShareGroupMemberMetadataKey::decode(key, KEY_VERSION)?;
@@ -185,44 +177,30 @@ pub(crate) fn decode_share(
         }
         ShareGroupTargetAssignmentMetadataKey::RECORD_TYPE => {
             let key = ShareGroupTargetAssignmentMetadataKey::decode(key, KEY_VERSION)?;
-            let value = decode_value(value)?.map(
-                |ShareGroupTargetAssignmentMetadataValue {
-                     assignment_epoch,
-                     assignment_timestamp,
-                 }| {
-                    ConsumerGroupTargetAssignmentMetadataValue {
-                        assignment_epoch,
-                        assignment_timestamp,
-                    }
-                },
-            );
+            let value: Option<ShareGroupTargetAssignmentMetadataValue> = decode_value(value)?;
+            let value = value.map(|value| ConsumerGroupTargetAssignmentMetadataValue {
+                assignment_epoch: value.assignment_epoch,
+                assignment_timestamp: value.assignment_timestamp,
+            });
             (key.group_id, ConsumerGroupRecord::TargetEpoch(value))
         }
         ShareGroupTargetAssignmentMemberKey::RECORD_TYPE => {
             let key = ShareGroupTargetAssignmentMemberKey::decode(key, KEY_VERSION)?;
-            let target = decode_value(value)?.map(
-                |ShareGroupTargetAssignmentMemberValue { topic_partitions }| {
-                    topic_partitions
-                        .into_iter()
-                        .flat_map(|topic| of_topic(topic.topic_id, topic.partitions))
-                        .collect()
-                },
-            );
+            let value: Option<ShareGroupTargetAssignmentMemberValue> = decode_value(value)?;
+            let target = value.map(|value| {
+                let topics = value.topic_partitions.into_iter();
+                topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions)).collect()
+            });
             (key.group_id, ConsumerGroupRecord::Target(key.member_id, target))
         }
         ShareGroupCurrentMemberAssignmentKey::RECORD_TYPE => {
             let key = ShareGroupCurrentMemberAssignmentKey::decode(key, KEY_VERSION)?;
-            let current =
-                decode_value(value)?.map(|value: ShareGroupCurrentMemberAssignmentValue| {
-                    let topics = value.assigned_partitions.into_iter();
-                    let assigned =
-                        topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
-                    CurrentAssignment::shared(
-                        value.member_epoch,
-                        value.previous_member_epoch,
-                        assigned,
-                    )
-                });
+            let value: Option<ShareGroupCurrentMemberAssignmentValue> = decode_value(value)?;
+            let current = value.map(|value| {
+                let topics = value.assigned_partitions.into_iter();
+                let assigned = topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
+                CurrentAssignment::shared(value.member_epoch, value.previous_member_epoch, assigned)
+            });
             (key.group_id, ConsumerGroupRecord::Current(key.member_id, current))
         }
         ShareGroupStatePartitionMetadataKey::RECORD_TYPE => {
@@ -247,14 +225,14 @@ fn topics_to_value(topics: &ShareTopics) -> ShareGroupStatePartitionMetadataValu
     let mut value = ShareGroupStatePartitionMetadataValue::default();
     for (&topic_id, topic) in topics {
         let listed = |partitions: &BTreeSet<i32>| {
+            if partitions.is_empty() {
+                return None;
+            }
             let topic_name = topic.name.clone();
             let partitions = Vec::from_iter(partitions.clone());
-            (!partitions.is_empty()).then_some(TopicPartitionsInfo {
-                topic_id,
-                topic_name,
-                partitions,
-            })
+            Some(TopicPartitionsInfo { topic_id, topic_name, partitions })
         };
+
         value.initializing_topics.extend(listed(&topic.initializing));
         value.initialized_topics.extend(listed(&topic.initialized));
         if topic.is_deleting {
@@ -267,19 +245,14 @@ fn topics_to_value(topics: &ShareTopics) -> ShareGroupStatePartitionMetadataValu
 fn topics_from_value(value: ShareGroupStatePartitionMetadataValue) -> ShareTopics {
     let mut topics = ShareTopics::new();
     let named = |name| ShareTopic { name, ..Default::default() };
+
     for topic in value.initializing_topics {
-        topics
-            .entry(topic.topic_id)
-            .or_insert(named(topic.topic_name))
-            .initializing
-            .extend(topic.partitions);
+        let entry = topics.entry(topic.topic_id).or_insert(named(topic.topic_name));
+        entry.initializing.extend(topic.partitions);
     }
     for topic in value.initialized_topics {
-        topics
-            .entry(topic.topic_id)
-            .or_insert(named(topic.topic_name))
-            .initialized
-            .extend(topic.partitions);
+        let entry = topics.entry(topic.topic_id).or_insert(named(topic.topic_name));
+        entry.initialized.extend(topic.partitions);
     }
     for topic in value.deleting_topics {
         topics.entry(topic.topic_id).or_insert(named(topic.topic_name)).is_deleting = true;

@@ -6,12 +6,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use milena_protocol::Uuid;
 
 use crate::configs::ConsumerGroupAssignor;
-use crate::coordinator::group::consumer::{self, PartitionSet, Subscriber};
+use crate::coordinator::group::consumer::{self, PartitionSet, Subscriber, TopicIdPartition};
 
 pub(crate) const NAME: &str = "simple";
 
+/// A partition that a member without one could join. The smallest choice is taken first, so members
+/// that can stay come first, then new members, and last those that have to move.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Choice {
+    gets_other_partition: bool,
+    had_partitions: bool,
+    /// The number of additional members that the partition already has.
+    load: usize,
+    member: usize,
+    partition: TopicIdPartition,
+}
+
 /// Returns the target assignment of each member, in the order of `members`.
 pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
+    // `uniform` expects one owner for each partition, so a shared one counts for its first member.
     let mut seen = PartitionSet::new();
     let disjoint: Vec<PartitionSet> = members
         .iter()
@@ -34,6 +47,7 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     for (topic_id, size) in unassigned.iter().flat_map(|index| &members[*index].topics) {
         loads.entry(*topic_id).or_insert_with(|| std::iter::repeat_n(0, *size).zip(0..).collect());
     }
+
     loop {
         let choices = unassigned.iter().filter_map(|index| {
             let Subscriber { topics, target, .. } = &members[*index];
@@ -42,13 +56,20 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
             let kept = target.iter().find(|(id, number)| {
                 topics.contains_key(id) && loads[id].contains(&(load, *number))
             });
-            // Members that can stay come first, then new members, and last those that have to move.
-            let order = (kept.is_none(), !target.is_empty());
-            Some((order, load, *index, kept.copied().unwrap_or((topic_id, number))))
+            Some(Choice {
+                gets_other_partition: kept.is_none(),
+                had_partitions: !target.is_empty(),
+                load,
+                member: *index,
+                partition: kept.copied().unwrap_or((topic_id, number)),
+            })
         });
-        let Some((_, load, index, (topic_id, number))) = choices.min() else { return targets };
-        unassigned.remove(&index);
-        targets[index].insert((topic_id, number));
+        let Some(Choice { load, member, partition, .. }) = choices.min() else { return targets };
+
+        unassigned.remove(&member);
+        targets[member].insert(partition);
+
+        let (topic_id, number) = partition;
         let partitions = loads.entry(topic_id).or_default();
         partitions.remove(&(load, number));
         partitions.insert((load + 1, number));

@@ -19,17 +19,17 @@ fn coordinator_01_joins_that_do_not_match_the_group_are_refused() {
     let cases: [(ErrorCode, &str, ChangeJoin); 6] = [
         (ErrorCode::INVALID_GROUP_ID, "", |join| join.group_id = String::new()),
         (ErrorCode::INVALID_SESSION_TIMEOUT, "", |join| {
-            join.session_timeout = Duration::from_secs(1)
+            join.session_timeout = Duration::from_secs(1);
         }),
         (ErrorCode::INVALID_SESSION_TIMEOUT, "", |join| {
-            join.session_timeout = Duration::from_hours(1)
+            join.session_timeout = Duration::from_hours(1);
         }),
         (ErrorCode::UNKNOWN_MEMBER_ID, "m9", |_| {}),
         (ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "", |join| {
-            join.protocol_type = "connect".to_owned()
+            join.protocol_type = "connect".to_owned();
         }),
         (ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "", |join| {
-            join.protocols[0].0 = "sticky".to_owned()
+            join.protocols[0].0 = "sticky".to_owned();
         }),
     ];
     for (expected, member_id, change) in cases {
@@ -120,7 +120,7 @@ fn coordinator_04_static_member_stays_until_its_session_ends() {
     let mut second = groups.join("");
     groups.shard.advance(REBALANCE);
     let leader = joined(&mut second);
-    let ids: Vec<_> = leader.members.iter().map(|(id, ..)| id.as_str()).collect();
+    let ids: Vec<_> = leader.members.iter().map(|member| member.member_id.as_str()).collect();
     assert_eq!((leader.leader.as_str(), ids), ("m2", vec!["m1", "m2"]));
     groups.sync("m2", 2, &[("m1", "one"), ("m2", "two")]);
     for _ in 0..12 {
@@ -147,7 +147,7 @@ fn coordinator_05_all_members_support_the_chosen_protocol() {
     let leader = joined(&mut groups.join_as("m1", protocols(&["sticky", "range"])));
     assert_eq!(joined(&mut second).protocol.as_deref(), Some("range"));
     assert!(
-        leader.members.iter().all(|(_, _, metadata)| metadata == "range"),
+        leader.members.iter().all(|member| member.metadata == "range"),
         "that protocol's metadata"
     );
 }

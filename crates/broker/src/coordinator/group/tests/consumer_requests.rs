@@ -95,7 +95,7 @@ impl Groups {
             may_describe: Arc::new(move |topic| topic != hidden),
         };
         self.shard.submit(key(), move |context, to| {
-            consumer_membership::heartbeat(context, to, &heartbeat)
+            consumer_membership::heartbeat(context, to, &heartbeat);
         })
     }
 
@@ -117,7 +117,7 @@ impl Groups {
 
     pub(super) fn consumer_group(&mut self) -> DescribedGroup {
         response_of(self.shard.submit(key(), |context, to| {
-            consumer_membership::describe(context, to, "g".to_owned())
+            consumer_membership::describe(context, to, "g".to_owned());
         }))
         .unwrap()
     }
@@ -137,7 +137,7 @@ impl Groups {
         let subscription =
             ConsumerProtocolSubscription { topics, owned_partitions, ..Default::default() };
         self.join_as(member_id, |join| {
-            join.protocols[0].1 = encode_embedded(&subscription, 3).unwrap()
+            join.protocols[0].1 = encode_embedded(&subscription, 3).unwrap();
         })
     }
 

@@ -27,6 +27,7 @@ use super::classic::{
 };
 use super::context::{GroupContext, GroupShard};
 use super::description::GroupDescription;
+use super::offsets::OffsetToCommit;
 use super::state::GroupOffsets;
 use super::{listing, membership, offsets as committed};
 use crate::cluster_state::{ClusterState, PartitionRegistration, TopicState};
@@ -175,10 +176,10 @@ impl Groups {
         topic: &str,
         offset: OffsetCommitValue,
     ) -> PendingResponse<()> {
-        let offsets = vec![(topic.to_owned(), 0, offset)];
+        let offsets = vec![OffsetToCommit { topic: topic.to_owned(), partition: 0, value: offset }];
         let key = OperationKey::Shared(committer.group_id.clone());
         self.shard.submit(key, move |context, to| {
-            committed::commit(context, to, &committer, offsets, None)
+            committed::commit(context, to, &committer, offsets, None);
         })
     }
 
@@ -191,7 +192,7 @@ impl Groups {
     fn offsets(&mut self, group_id: &'static str) -> GroupOffsets {
         let key = OperationKey::Shared(group_id.to_owned());
         let fetch = move |context: &mut GroupContext<'_>, to| {
-            committed::fetch(context, to, group_id, None, None)
+            committed::fetch(context, to, group_id, None, None);
         };
         response_of(self.shard.submit(key, fetch)).unwrap().committed
     }
@@ -229,7 +230,7 @@ impl Groups {
         assert_eq!(groups.heartbeat("m1", 1), Err(ErrorCode::REBALANCE_IN_PROGRESS));
         let leader = joined(&mut groups.join("m1"));
         assert_eq!((leader.leader.as_str(), leader.generation), ("m1", 2));
-        let ids: Vec<_> = leader.members.iter().map(|(id, ..)| id.as_str()).collect();
+        let ids: Vec<_> = leader.members.iter().map(|member| member.member_id.as_str()).collect();
         assert_eq!(ids, ["m1", "m2"]);
         assert!(joined(&mut second).members.is_empty(), "only the leader makes the assignment");
         let mut follower = groups.sync("m2", 2, &[]);

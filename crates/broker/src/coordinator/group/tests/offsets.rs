@@ -98,7 +98,8 @@ fn commit_after_a_new_generation_waits_for_the_next_turn() {
     };
     let commit = |committer: MemberInGeneration| {
         let key = OperationKey::Shared(committer.group_id.clone());
-        let offsets = vec![("t".to_owned(), 0, offset(1, 7, 0))];
+        let offsets =
+            vec![OffsetToCommit { topic: "t".to_owned(), partition: 0, value: offset(1, 7, 0) }];
         let commit = move |context: &mut GroupContext<'_>, to| {
             committed::commit(context, to, &committer, offsets, None);
         };
@@ -201,7 +202,7 @@ fn coordinator_37_offsets_in_use_are_not_deleted() {
         let topics: TopicPartitions = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0, 3])];
         let key = OperationKey::Exclusive(group.to_owned());
         let delete = move |context: &mut GroupContext<'_>, to| {
-            committed::delete_offsets(context, to, group, topics)
+            committed::delete_offsets(context, to, group, topics);
         };
         response_of(groups.shard.submit(key, delete))
     };
@@ -294,7 +295,7 @@ fn coordinator_38_recreated_topic_starts_without_offsets() {
     assert_eq!(groups.state(), "Stable");
 }
 
-/// An offset that an earlier version wrote has no topic id; a topic that is created later must not
+/// An offset that an older Kafka wrote has no topic id; a topic that is created later must not
 /// get it.
 #[test]
 fn coordinator_38_offset_without_topic_id_gets_it() {

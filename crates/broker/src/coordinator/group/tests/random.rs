@@ -61,9 +61,8 @@ impl Client {
                     self.id = joined.member_id;
                     self.generation = joined.generation;
                     let assignor = Bytes::from(self.id.clone());
-                    let assign =
-                        |(id, ..): &(String, Option<String>, Bytes)| (id.clone(), assignor.clone());
-                    let assignments = joined.members.iter().map(assign).collect();
+                    let ids = joined.members.into_iter().map(|member| member.member_id);
+                    let assignments = ids.map(|id| (id, assignor.clone())).collect();
                     self.syncing = Some(groups.sync_bytes(&self.id, self.generation, assignments));
                 }
                 Some(Err(ErrorCode::UNKNOWN_MEMBER_ID)) => *self = Self::default(),
@@ -101,7 +100,7 @@ impl Client {
                 let id = self.id.clone();
                 let member = member(&id, self.generation);
                 let beat = move |context: &mut GroupContext<'_>, to| {
-                    membership::heartbeat(context, to, &member)
+                    membership::heartbeat(context, to, &member);
                 };
                 let key = OperationKey::Shared("g".to_owned());
                 match groups.shard.submit(key, beat).try_receive() {

@@ -72,11 +72,9 @@ impl MixedClient {
             }
             (_, false) => {
                 let member = member(id, epoch);
-                InFlight::Heartbeat(
-                    groups.shard.submit(key(), move |context, to| {
-                        membership::heartbeat(context, to, &member)
-                    }),
-                )
+                InFlight::Heartbeat(groups.shard.submit(key(), move |context, to| {
+                    membership::heartbeat(context, to, &member);
+                }))
             }
         }
     }
@@ -153,12 +151,13 @@ fn assign_as_leader(joined: &JoinedGeneration) -> Vec<(String, Bytes)> {
         let subscription: ConsumerProtocolSubscription = decode_embedded(metadata).unwrap();
         subscription.owned_partitions[0].partitions.contains(&partition)
     };
-    let assignments = (0..).zip(&joined.members).map(|(first, (id, ..))| {
+    let assignments = (0..).zip(&joined.members).map(|(first, member)| {
+        let id = &member.member_id;
         let is_free = |partition: &i32| {
             joined
                 .members
                 .iter()
-                .all(|(other, _, metadata)| other == id || !owns(metadata, *partition))
+                .all(|other| other.member_id == *id || !owns(&other.metadata, *partition))
         };
         let partitions: Vec<_> =
             (first..PARTITIONS).step_by(joined.members.len()).filter(is_free).collect();

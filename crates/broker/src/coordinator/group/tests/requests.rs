@@ -212,8 +212,8 @@ async fn coordinator_42_groups_are_refused_while_they_load() {
     assert_eq!(fetched(&broker.call(7, &fetch).await), 7);
 }
 
-/// An earlier version wrote the offset. Then the topic is deleted and recreated while the group has
-/// no coordinator.
+/// An older Kafka wrote the offset, without a topic id. Then the topic is deleted and recreated
+/// while the group has no coordinator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {
     let mut cluster = TestCluster::start([1, 2]).await;

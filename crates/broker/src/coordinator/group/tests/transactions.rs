@@ -13,10 +13,14 @@ impl Groups {
         committer: MemberInGeneration,
         value: i64,
     ) -> Result<(), ErrorCode> {
-        let offsets = vec![("t".to_owned(), 0, offset(1, value, self.shard.now_ms))];
+        let offsets = vec![OffsetToCommit {
+            topic: "t".to_owned(),
+            partition: 0,
+            value: offset(1, value, self.shard.now_ms),
+        }];
         let write = Some(TransactionalWrite::Records(ProducerInstance::new(producer_id, 0), None));
         response_of(self.shard.submit(key(), move |context, to| {
-            committed::commit(context, to, &committer, offsets, write)
+            committed::commit(context, to, &committer, offsets, write);
         }))
     }
 
@@ -25,7 +29,7 @@ impl Groups {
         let marker =
             TxnMarker { producer: ProducerInstance::new(producer_id, 0), end, bumps_epoch: false };
         response_of(self.shard.submit(OperationKey::All, move |context, to| {
-            committed::write_marker(context, to, marker)
+            committed::write_marker(context, to, marker);
         }))
         .unwrap();
     }

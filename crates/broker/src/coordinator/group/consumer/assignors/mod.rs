@@ -61,12 +61,13 @@ fn assign_range(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
             let member = &members[*index];
             (member.instance_id.is_none(), member.instance_id, member.member_id)
         });
+
         let each = count / subscribers.len();
         let remainder = count % subscribers.len();
         let mut partitions = of_topic(topic_id, 0..);
         for (position, index) in subscribers.into_iter().enumerate() {
-            targets[index]
-                .extend(partitions.by_ref().take(each + usize::from(position < remainder)));
+            let share = each + usize::from(position < remainder);
+            targets[index].extend(partitions.by_ref().take(share));
         }
     }
     targets
@@ -92,8 +93,10 @@ fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
             .or_default()
             .extend(of_topic(topic_id, 0..).take(count));
     }
+
     let (subscribers, mut partitions): (Vec<_>, Vec<_>) =
         pools.into_iter().map(|((_, subscribers), partitions)| (subscribers, partitions)).unzip();
+
     let mut balance =
         AssignmentDraft { subscribers, shares: vec![Share::default(); members.len()] };
     balance.keep_owners(members, &mut partitions);
@@ -101,6 +104,7 @@ fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
         balance.distribute(pool, unowned);
     }
     balance.even_out();
+
     balance.shares.into_iter().map(|share| share.pools.into_values().flatten().collect()).collect()
 }
 
@@ -119,6 +123,13 @@ struct Share {
     count: usize,
     /// Whether the member can neither give nor take a partition any more.
     is_final: bool,
+}
+
+/// Where a member of a chain takes its partition from.
+#[derive(Clone, Copy)]
+struct Source {
+    member: MemberIndex,
+    pool: PoolIndex,
 }
 
 impl Share {
@@ -143,14 +154,15 @@ impl AssignmentDraft {
                 member.target.iter().filter(|(topic_id, _)| member.topics.contains_key(topic_id));
             owners.extend(subscribed.map(|partition| (*partition, index)));
         }
+
         for (pool, partitions) in pools.iter_mut().enumerate() {
             let mut owned: Vec<_> =
                 partitions.extract_if(.., |partition| owners.contains_key(partition)).collect();
             // In this order a member gives up a part of each topic, and not whole topics.
             owned.sort_unstable_by_key(|(topic_id, number)| (*number, *topic_id));
-            owned
-                .into_iter()
-                .for_each(|partition| self.shares[owners[&partition]].push(pool, partition));
+            for partition in owned {
+                self.shares[owners[&partition]].push(pool, partition);
+            }
         }
     }
 
@@ -160,6 +172,7 @@ impl AssignmentDraft {
             .iter()
             .map(|member| Reverse((self.shares[*member].count, *member)))
             .collect();
+
         for partition in partitions {
             let Some(Reverse((count, member))) = queue.pop() else { return };
             self.shares[member].push(pool, partition);
@@ -173,7 +186,7 @@ impl AssignmentDraft {
             let counts = open.map(|(member, share)| (share.count, member));
             match (counts.clone().min(), counts.max()) {
                 (Some((fewest, _)), Some((most, giver))) if most >= fewest + 2 => {
-                    self.relieve(giver, fewest)
+                    self.relieve(giver, fewest);
                 }
                 _ => return,
             }
@@ -186,13 +199,14 @@ impl AssignmentDraft {
         let mut sources = vec![None; self.shares.len()];
         let Some(mut taker) = self.find_taker(giver, fewest, &mut sources) else {
             self.shares[giver].is_final = true;
-            self.shares
-                .iter_mut()
-                .zip(sources)
-                .for_each(|(share, source)| share.is_final |= source.is_some());
+            for (share, source) in self.shares.iter_mut().zip(sources) {
+                share.is_final |= source.is_some();
+            }
             return;
         };
-        while let Some((source, pool)) = sources[taker] {
+
+        // Walk the chain backwards, from the taker to the giver.
+        while let Some(Source { member: source, pool }) = sources[taker] {
             if let Some(partition) = self.shares[source].pop(pool) {
                 self.shares[taker].push(pool, partition);
             }
@@ -206,7 +220,7 @@ impl AssignmentDraft {
         &self,
         giver: MemberIndex,
         fewest: usize,
-        sources: &mut [Option<(MemberIndex, PoolIndex)>],
+        sources: &mut [Option<Source>],
     ) -> Option<MemberIndex> {
         let mut is_visited = vec![false; self.subscribers.len()];
         let mut level = vec![giver];
@@ -217,13 +231,12 @@ impl AssignmentDraft {
                         continue;
                     }
                     for &member in &self.subscribers[pool] {
-                        if member == giver
-                            || sources[member].is_some()
-                            || self.shares[member].is_final
-                        {
+                        let is_reached = member == giver || sources[member].is_some();
+                        if is_reached || self.shares[member].is_final {
                             continue;
                         }
-                        sources[member] = Some((source, pool));
+
+                        sources[member] = Some(Source { member: source, pool });
                         if self.shares[member].count == fewest {
                             return Some(member);
                         }
@@ -231,6 +244,7 @@ impl AssignmentDraft {
                     }
                 }
             }
+
             let (count, best) =
                 level.iter().map(|member| (self.shares[*member].count, *member)).min()?;
             if count + 2 <= self.shares[giver].count {
