@@ -85,10 +85,12 @@ impl ControlRequestHandler {
         let mut fence = self.fence.lock();
         let mut intact_logs = self.intact_logs.lock();
         update_intact_logs(&mut intact_logs);
+
         let registration = self.registry.register(info, intact_logs.clone())?;
         intact_logs.open_since.get_or_insert(registration.broker_epoch);
         fence.update_epochs(registration);
         self.replica_manager.set_broker_epoch(registration.broker_epoch);
+
         then(&self.replica_manager);
         self.remove_strays();
         Ok(())
@@ -105,26 +107,33 @@ impl ControlRequestHandler {
         request: &LeaderAndIsr,
     ) -> Result<Vec<TopicOutcomes>, ErrorCode> {
         let _one_at_a_time = self.admit(stamp)?;
+
         let durable = self.registry.cluster_state();
         let topics = request.topics.iter().map(|topic| self.select_new_roles(topic, &durable));
         let (updates, mut outcomes): (Vec<_>, Vec<_>) = topics.unzip();
         self.replica_manager.become_leader_or_follower(&updates);
+
         for (update, TopicOutcomes { topic, partitions }) in updates.iter().zip(&mut outcomes) {
             partitions.extend(update.partitions.iter().map(|(number, _)| {
-                let now = self.replica_manager.partition(topic, *number);
-                (*number, now.err().unwrap_or(ErrorCode::NONE))
+                let found = self.replica_manager.partition(topic, *number);
+                (*number, found.err().unwrap_or(ErrorCode::NONE))
             }));
         }
+
+        // The controller may need these reports to elect the replica with the most complete log.
         let mut states = request.topics.iter().flat_map(|topic| &topic.partitions);
         if states.any(|(_, state)| state.leader == NO_LEADER) {
             let logs = self.replica_manager.leaderless_logs();
             if let Err(error) =
                 self.registry.report_leaderless_logs(self.node_id, self.broker_epoch(), logs)
             {
-                tracing::debug!(%error, "the logs of leaderless partitions will be reported after \
-                    the next registration");
+                tracing::debug!(
+                    %error,
+                    "the logs of leaderless partitions will be reported after the next registration"
+                );
             }
         }
+
         Ok(outcomes)
     }
 
@@ -138,6 +147,7 @@ impl ControlRequestHandler {
         let mut update =
             LeaderAndIsrTopic { name: name.clone(), id: topic.id, partitions: Vec::new() };
         let mut outcomes = TopicOutcomes { topic: name, partitions: Vec::new() };
+
         for (number, state) in &topic.partitions {
             let current = self.leader_epoch(&topic.name, *number);
             // The role may be from before the deletion of the topic, and arrive after this broker
@@ -164,6 +174,7 @@ impl ControlRequestHandler {
         request: &StopReplica,
     ) -> Result<Vec<TopicOutcomes>, ErrorCode> {
         let _one_at_a_time = self.admit(stamp)?;
+
         let mut outcomes = Vec::new();
         let mut wanted = StopReplica::default();
         for topic in &request.topics {
@@ -176,13 +187,16 @@ impl ControlRequestHandler {
                     && current.is_some_and(|epoch| epoch > partition.leader_epoch);
                 let code = if is_fenced { ErrorCode::FENCED_LEADER_EPOCH } else { ErrorCode::NONE };
                 of_topic.partitions.push((partition.partition, code));
+
                 if !is_fenced {
                     partitions.push(*partition);
                 }
             }
+
             outcomes.push(of_topic);
             wanted.topics.push(StopReplicaTopic { name: topic.name.clone(), partitions });
         }
+
         self.replica_manager.stop_replicas(&wanted);
         Ok(outcomes)
     }
@@ -197,20 +211,23 @@ impl ControlRequestHandler {
         update: &MetadataUpdate,
     ) -> Result<(), ErrorCode> {
         let _one_at_a_time = self.admit(stamp)?;
+
         let before = self.metadata_cache.snapshot();
         self.metadata_cache.update(update).map_err(|error| {
             tracing::warn!(%error, "rejected a metadata update");
             ErrorCode::STALE_CONTROLLER_EPOCH
         })?;
-        let now = self.metadata_cache.load();
+
+        let after = self.metadata_cache.load();
         let died: Vec<i32> = before
             .brokers()
             .map(|broker| broker.id)
-            .filter(|id| now.broker(*id).is_none())
+            .filter(|id| after.broker(*id).is_none())
             .collect();
         if !died.is_empty() {
             self.replica_manager.handle_broker_failures(&died);
         }
+
         Ok(())
     }
 
@@ -222,10 +239,10 @@ impl ControlRequestHandler {
 
     fn admit(&self, stamp: ControlStamp) -> Result<MutexGuard<'_, ControlFence>, ErrorCode> {
         let mut fence = self.fence.lock();
-        let is_new = fence.admit(stamp).inspect_err(|error| {
+        let may_have_strays = fence.admit(stamp).inspect_err(|error| {
             tracing::info!(?stamp, %error, "rejected a control request");
         })?;
-        if is_new {
+        if may_have_strays {
             self.remove_strays();
         }
         Ok(fence)
@@ -249,18 +266,16 @@ impl ControlRequestHandler {
     }
 
     fn stop_strays(&self, state: &ClusterState) {
-        let stray = |name: &str, number: i32| {
-            let id = self
-                .replica_manager
-                .partition(name, number)
-                .ok()
-                .map(|partition| partition.topic_id());
-            id.is_some_and(|id| !state.assigns(name, id, number, self.node_id))
+        let is_stray = |name: &str, number: i32| match self.replica_manager.partition(name, number)
+        {
+            Ok(partition) => !state.assigns(name, partition.topic_id(), number, self.node_id),
+            Err(_) => false,
         };
+
         let mut request = StopReplica::default();
         for partition in self.replica_manager.partitions() {
             let name = partition.name();
-            if stray(&name.topic, name.partition) {
+            if is_stray(&name.topic, name.partition) {
                 tracing::info!(partition = %name, "removing a replica that is no longer assigned");
                 let partition = StopReplicaPartition {
                     partition: name.partition,
@@ -273,6 +288,7 @@ impl ControlRequestHandler {
                 });
             }
         }
+
         self.replica_manager.stop_replicas(&request);
     }
 
@@ -289,9 +305,11 @@ impl ControlRequestHandler {
                 TopicUpdate { name: topic.name.clone(), id: topic.id, partitions }
             })
             .collect();
+
         if gone.is_empty() {
             return;
         }
+
         let update = MetadataUpdate {
             controller_id: cached.controller_id().unwrap_or(-1),
             controller_epoch: cached.controller_epoch(),
@@ -313,19 +331,24 @@ impl LocalBroker for ControlRequestHandler {
         let stamp = request.stamp;
         match &request.body {
             ControlBody::LeaderAndIsr(body) => {
-                let outcomes = self.leader_and_isr(stamp, body)?;
-                let failed =
-                    outcomes.into_iter().flat_map(|TopicOutcomes { topic, partitions }| {
-                        let failed = partitions
-                            .into_iter()
-                            .filter(|(_, code)| *code == ErrorCode::KAFKA_STORAGE_ERROR);
-                        failed.map(move |(partition, _)| (topic.clone(), partition))
-                    });
-                return Ok(failed.collect());
+                let mut failed = Vec::new();
+                for TopicOutcomes { topic, partitions } in self.leader_and_isr(stamp, body)? {
+                    for (partition, code) in partitions {
+                        if code == ErrorCode::KAFKA_STORAGE_ERROR {
+                            failed.push((Arc::clone(&topic), partition));
+                        }
+                    }
+                }
+                Ok(failed)
             }
-            ControlBody::StopReplica(body) => drop(self.stop_replica(stamp, body)?),
-            ControlBody::UpdateMetadata(update) => self.update_metadata(stamp, update)?,
+            ControlBody::StopReplica(body) => {
+                self.stop_replica(stamp, body)?;
+                Ok(Vec::new())
+            }
+            ControlBody::UpdateMetadata(update) => {
+                self.update_metadata(stamp, update)?;
+                Ok(Vec::new())
+            }
         }
-        Ok(Vec::new())
     }
 }

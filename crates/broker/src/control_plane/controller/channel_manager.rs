@@ -83,6 +83,7 @@ impl ControllerChannelManager {
         self.channels.retain(|id, channel| {
             brokers.get(id).is_some_and(|broker| broker.epoch == channel.broker_epoch)
         });
+
         for (id, broker) in brokers {
             if self.channels.contains_key(id) {
                 continue;
@@ -96,6 +97,7 @@ impl ControllerChannelManager {
                 );
                 continue;
             };
+
             let (queue, inbox) = unbounded_channel();
             let events = Weak::clone(&self.events);
             let broker_epoch = broker.epoch;
@@ -144,23 +146,8 @@ impl RequestSendTask {
     async fn run(mut self, mut inbox: UnboundedReceiver<ControlRequest>) {
         let mut response_timeout = ResponseTimeout::new();
         while let Some(request) = inbox.recv().await {
-            let outcome = loop {
-                match response_timeout.wait_for(self.exchange(&request)).await {
-                    Some(Ok(Err(error))) if !is_final(error) => {
-                        tracing::info!(broker = request.broker, %error, "a broker rejected a control request: trying again");
-                    }
-                    Some(Ok(outcome)) => break outcome,
-                    Some(Err(error)) => {
-                        tracing::debug!(broker = request.broker, %error, "cannot send a control request: trying again");
-                    }
-                    None => tracing::debug!(
-                        broker = request.broker,
-                        "no response to a control request: trying again"
-                    ),
-                }
-                self.connection = None;
-                sleep(RETRY_BACKOFF).await;
-            };
+            let outcome = self.send_until_answered(&request, &mut response_timeout).await;
+
             let Some(events) = self.events.upgrade() else { return };
             let controller_epoch = request.stamp.controller_epoch;
             match outcome {
@@ -171,10 +158,45 @@ impl RequestSendTask {
                 }
                 // The broker has registered again. The registry will report it.
                 Err(error) => {
-                    tracing::info!(broker = request.broker, %error, "a broker rejected a control request");
+                    tracing::info!(
+                        broker = request.broker,
+                        %error,
+                        "a broker rejected a control request"
+                    );
                     return;
                 }
             }
+        }
+    }
+
+    /// Repeats a request, each time on a new connection, until the broker accepts it or rejects it
+    /// with a final error.
+    async fn send_until_answered(
+        &mut self,
+        request: &ControlRequest,
+        response_timeout: &mut ResponseTimeout,
+    ) -> ControlResult {
+        loop {
+            match response_timeout.wait_for(self.exchange(request)).await {
+                Some(Ok(Err(error))) if !is_final(error) => tracing::info!(
+                    broker = request.broker,
+                    %error,
+                    "a broker rejected a control request: trying again"
+                ),
+                Some(Ok(outcome)) => return outcome,
+                Some(Err(error)) => tracing::debug!(
+                    broker = request.broker,
+                    %error,
+                    "cannot send a control request: trying again"
+                ),
+                None => tracing::debug!(
+                    broker = request.broker,
+                    "no response to a control request: trying again"
+                ),
+            }
+
+            self.connection = None;
+            sleep(RETRY_BACKOFF).await;
         }
     }
 
@@ -187,11 +209,12 @@ impl RequestSendTask {
             }
         };
         let connection = self.connection.insert(connection);
+
         let (error, failed) = match &request.body {
             ControlBody::LeaderAndIsr(body) => {
                 let message = leader_and_isr_request(request, body);
                 let response = connection.call(LEADER_AND_ISR_VERSION, &message).await?;
-                (response.error_code, failed_of(body, &response))
+                (response.error_code, failed_partitions(body, &response))
             }
             ControlBody::StopReplica(body) => {
                 let message = stop_replica_request(request, body);
@@ -202,13 +225,18 @@ impl RequestSendTask {
                 (connection.call(UPDATE_METADATA_VERSION, &message).await?.error_code, Vec::new())
             }
         };
+
         Ok(if error.is_ok() { Ok(failed) } else { Err(error) })
     }
 }
 
 /// The partitions whose log cannot be used.
-fn failed_of(asked: &LeaderAndIsr, response: &LeaderAndIsrResponse) -> Vec<(Arc<str>, i32)> {
-    let names: HashMap<_, _> = asked.topics.iter().map(|topic| (topic.id, &topic.name)).collect();
+fn failed_partitions(
+    request: &LeaderAndIsr,
+    response: &LeaderAndIsrResponse,
+) -> Vec<(Arc<str>, i32)> {
+    let names: HashMap<_, _> = request.topics.iter().map(|topic| (topic.id, &topic.name)).collect();
+
     let mut failed = Vec::new();
     for topic in &response.topics {
         let Some(name) = names.get(&topic.topic_id) else { continue };
@@ -218,5 +246,6 @@ fn failed_of(asked: &LeaderAndIsr, response: &LeaderAndIsrResponse) -> Vec<(Arc<
             }
         }
     }
+
     failed
 }

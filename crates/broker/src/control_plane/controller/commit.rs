@@ -5,12 +5,33 @@ use std::sync::Arc;
 
 use super::engine::{Batch, ControllerEngine, InFlightControlRequest, Partitions};
 use super::{ControlBody, ControlRequest, ControlStamp, Effect, RequestId};
-use crate::cluster_state::TopicState;
+use crate::cluster_state::{PartitionRegistration, TopicState};
 use crate::metadata_cache::{LEADER_DURING_DELETE, MetadataUpdate, PartitionUpdate, TopicUpdate};
 use crate::replica_manager::{
     EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica,
     StopReplicaPartition, StopReplicaTopic,
 };
+
+/// Partitions of one topic that go into a request.
+struct SelectedPartitions<'a> {
+    name: &'a str,
+    topic: &'a TopicState,
+    /// `None` selects all partitions of the topic.
+    numbers: Option<&'a BTreeSet<i32>>,
+}
+
+impl<'a> SelectedPartitions<'a> {
+    fn all(name: &'a str, topic: &'a TopicState) -> Self {
+        Self { name, topic, numbers: None }
+    }
+
+    /// Returns the selected partitions with their numbers.
+    fn partitions(&self) -> impl Iterator<Item = (i32, &'a PartitionRegistration)> {
+        let is_selected =
+            |number: &i32| self.numbers.is_none_or(|numbers| numbers.contains(number));
+        (0i32..).zip(&self.topic.partitions).filter(move |(number, _)| is_selected(number))
+    }
+}
 
 impl ControllerEngine {
     /// Combines the requests of several decisions. Separate requests would make the brokers' work
@@ -19,8 +40,10 @@ impl ControllerEngine {
     pub(crate) fn batched<T>(&mut self, decide: impl FnOnce(&mut Self) -> T) -> T {
         self.collected = Some(Batch::default());
         let response = decide(self);
-        let batch = self.collected.take().filter(|batch| *batch != Batch::default());
-        if let Some(batch) = batch {
+
+        if let Some(batch) = self.collected.take()
+            && batch != Batch::default()
+        {
             self.commit(&batch);
         }
         response
@@ -32,20 +55,24 @@ impl ControllerEngine {
         if let Some(collected) = &mut self.collected {
             return collected.merge(batch);
         }
+
         self.effects.push_back(Effect::Persist);
         let brokers: Vec<i32> = self.live.keys().copied().collect();
+
         for broker in &brokers {
             let request = self.leader_and_isr(*broker, batch);
             if !request.topics.is_empty() {
                 self.send(*broker, ControlBody::LeaderAndIsr(request));
             }
         }
+
         for broker in &brokers {
             let topics = self.topic_updates(*broker, batch);
             if batch.brokers_changed || !topics.is_empty() {
                 self.send(*broker, ControlBody::UpdateMetadata(self.metadata_update(topics)));
             }
         }
+
         for broker in &brokers {
             let request = self.stop_replica(*broker, batch);
             if !request.topics.is_empty() {
@@ -56,24 +83,22 @@ impl ControllerEngine {
 
     fn leader_and_isr(&self, broker: i32, batch: &Batch) -> LeaderAndIsr {
         let is_new = batch.joined.contains(&broker);
-        let topics: Vec<LeaderAndIsrTopic> = self
-            .topics_of(&batch.changed, is_new)
-            .filter_map(|(name, topic, numbers)| {
-                let partitions: Vec<_> = (0i32..)
-                    .zip(&topic.partitions)
-                    .filter(|(number, state)| {
-                        numbers.is_none_or(|numbers| numbers.contains(number))
-                            && state.replicas.contains(&broker)
-                    })
-                    .map(|(number, state)| (number, state.clone()))
-                    .collect();
-                (!partitions.is_empty()).then(|| LeaderAndIsrTopic {
-                    name: name.as_str().into(),
-                    id: topic.id,
+        let mut topics = Vec::new();
+        for selected in self.select_partitions(&batch.changed, is_new) {
+            let partitions: Vec<_> = selected
+                .partitions()
+                .filter(|(_, state)| state.replicas.contains(&broker))
+                .map(|(number, state)| (number, state.clone()))
+                .collect();
+            if !partitions.is_empty() {
+                topics.push(LeaderAndIsrTopic {
+                    name: selected.name.into(),
+                    id: selected.topic.id,
                     partitions,
-                })
-            })
-            .collect();
+                });
+            }
+        }
+
         let leaders =
             topics.iter().flat_map(|topic| topic.partitions.iter().map(|(_, state)| state.leader));
         let leaders: BTreeSet<i32> = leaders.collect();
@@ -88,87 +113,104 @@ impl ControllerEngine {
 
     fn topic_updates(&self, broker: i32, batch: &Batch) -> Vec<TopicUpdate> {
         let is_new = batch.joined.contains(&broker);
-        let deleted = self.deleted_of(batch, is_new).map(|(name, topic)| {
-            let mut update = self.topic_update(name, topic, None);
+        let mut updates = Vec::new();
+
+        for (name, topic) in self.deleted_topics(batch, is_new) {
+            let mut update = self.topic_update(&SelectedPartitions::all(name, topic));
             for partition in &mut update.partitions {
                 partition.leader = LEADER_DURING_DELETE;
             }
-            update
-        });
-        let changed = self.topics_of(&batch.announced, is_new);
-        deleted
-            .chain(changed.map(|(name, topic, numbers)| self.topic_update(name, topic, numbers)))
-            .collect()
+            updates.push(update);
+        }
+
+        for selected in self.select_partitions(&batch.announced, is_new) {
+            updates.push(self.topic_update(&selected));
+        }
+
+        updates
     }
 
     fn stop_replica(&self, broker: i32, batch: &Batch) -> StopReplica {
         let is_new = batch.joined.contains(&broker);
-        let deleted = self.deleted_of(batch, is_new).filter_map(|(name, topic)| {
-            let hosted = (0i32..).zip(&topic.partitions);
-            let hosted = hosted.filter(|(_, state)| state.replicas.contains(&broker));
-            let delete = |partition| StopReplicaPartition {
-                partition,
-                leader_epoch: EPOCH_DURING_DELETE,
-                delete: true,
-            };
-            let partitions: Vec<_> = hosted.map(|(number, _)| delete(number)).collect();
-            (!partitions.is_empty())
-                .then(|| StopReplicaTopic { name: name.as_str().into(), partitions })
-        });
-        let stopped = batch.stopped.get(&broker).into_iter().flatten();
-        let stopped = stopped.map(|(name, partitions)| StopReplicaTopic {
-            name: name.as_str().into(),
-            partitions: partitions.clone(),
-        });
-        StopReplica { topics: deleted.chain(stopped).collect() }
+        let mut topics = Vec::new();
+
+        for (name, topic) in self.deleted_topics(batch, is_new) {
+            let partitions: Vec<_> = (0i32..)
+                .zip(&topic.partitions)
+                .filter(|(_, state)| state.replicas.contains(&broker))
+                .map(|(partition, _)| StopReplicaPartition {
+                    partition,
+                    leader_epoch: EPOCH_DURING_DELETE,
+                    delete: true,
+                })
+                .collect();
+            if !partitions.is_empty() {
+                topics.push(StopReplicaTopic { name: name.as_str().into(), partitions });
+            }
+        }
+
+        for (name, partitions) in batch.stopped.get(&broker).into_iter().flatten() {
+            topics.push(StopReplicaTopic {
+                name: name.as_str().into(),
+                partitions: partitions.clone(),
+            });
+        }
+
+        StopReplica { topics }
     }
 
-    /// Returns the partitions in `some`, or all partitions if `all`.
-    fn topics_of<'a>(
+    /// Returns the partitions in `changed`, or all partitions for a broker that has just joined.
+    fn select_partitions<'a>(
         &'a self,
-        some: &'a Partitions,
-        all: bool,
-    ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>, Option<&'a BTreeSet<i32>>)> {
-        let every =
-            self.state.topics.iter().filter(move |_| all).map(|(name, topic)| (name, topic, None));
-        let some = some.iter().filter(move |_| !all).filter_map(|(name, numbers)| {
-            let topic = self.state.topics.get(name)?;
-            Some((name, topic, Some(numbers)))
-        });
-        every.chain(some)
+        changed: &'a Partitions,
+        is_new_broker: bool,
+    ) -> Vec<SelectedPartitions<'a>> {
+        let topics = &self.state.topics;
+        if is_new_broker {
+            return topics
+                .iter()
+                .map(|(name, topic)| SelectedPartitions::all(name, topic))
+                .collect();
+        }
+
+        let mut selected = Vec::new();
+        for (name, numbers) in changed {
+            if let Some(topic) = topics.get(name) {
+                selected.push(SelectedPartitions { name, topic, numbers: Some(numbers) });
+            }
+        }
+        selected
     }
 
-    fn deleted_of<'a>(
+    /// Returns the topics that `batch` deletes, or all unfinished deletions for a broker that has
+    /// just joined.
+    fn deleted_topics<'a>(
         &'a self,
         batch: &'a Batch,
-        all: bool,
+        is_new_broker: bool,
     ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>)> {
-        self.state.deleting.iter().filter(move |(name, _)| all || batch.deleted.contains(*name))
+        self.state
+            .deleting
+            .iter()
+            .filter(move |(name, _)| is_new_broker || batch.deleted.contains(*name))
     }
 
-    fn topic_update(
-        &self,
-        name: &str,
-        topic: &TopicState,
-        numbers: Option<&BTreeSet<i32>>,
-    ) -> TopicUpdate {
-        let partitions = (0i32..).zip(&topic.partitions);
-        let partitions = partitions
-            .filter(|(number, _)| numbers.is_none_or(|numbers| numbers.contains(number)))
-            .map(|(partition, state)| {
-                // Only replicas with a failed disk. The metadata cache itself adds those on dead
-                // brokers.
-                let has_failed =
-                    |id: &i32| self.is_alive(*id) && !self.is_online(*id, name, partition);
-                PartitionUpdate {
-                    partition,
-                    leader: state.leader,
-                    leader_epoch: state.leader_epoch,
-                    replicas: state.replicas.clone(),
-                    isr: state.isr.clone(),
-                    offline: state.replicas.iter().copied().filter(has_failed).collect(),
-                }
-            });
+    fn topic_update(&self, selected: &SelectedPartitions<'_>) -> TopicUpdate {
+        let SelectedPartitions { name, topic, .. } = *selected;
+        let partitions = selected.partitions().map(|(partition, state)| {
+            // Only replicas with a failed disk. The metadata cache itself adds those on dead
+            // brokers.
+            let has_failed = |id: &i32| self.is_alive(*id) && !self.is_online(*id, name, partition);
+            PartitionUpdate {
+                partition,
+                leader: state.leader,
+                leader_epoch: state.leader_epoch,
+                replicas: state.replicas.clone(),
+                isr: state.isr.clone(),
+                offline: state.replicas.iter().copied().filter(has_failed).collect(),
+            }
+        });
+
         TopicUpdate { name: name.into(), id: topic.id, partitions: partitions.collect() }
     }
 
@@ -183,6 +225,7 @@ impl ControllerEngine {
 
     fn send(&mut self, broker: i32, body: ControlBody) {
         let Some(broker_epoch) = self.live.get(&broker).map(|broker| broker.epoch) else { return };
+
         let mut topics: Vec<Arc<str>> = match &body {
             ControlBody::LeaderAndIsr(body) => {
                 body.topics.iter().map(|topic| topic.name.clone()).collect()
@@ -195,9 +238,11 @@ impl ControllerEngine {
             }
         };
         topics.sort_unstable();
+
         self.next_request += 1;
         let id = RequestId(self.next_request);
         self.in_flight.insert(id, InFlightControlRequest { broker, topics });
+
         let controller_epoch = self.state.controller_epoch;
         let stamp = ControlStamp { controller_epoch, broker_epoch, sequence: self.next_request };
         let controller_id = self.config.node_id;

@@ -1,4 +1,5 @@
-//! [`Controller`]: the interface of a broker to its controller. Contains the active controller, if this broker is elected.
+//! [`Controller`]: the interface of a broker to its controller. Contains the active controller, if
+//! this broker is elected.
 
 use std::fmt;
 use std::ops::Range;
@@ -133,8 +134,8 @@ impl Controller {
         self.apply_view(self.active.lock(), view, broker_epoch);
     }
 
-    /// Like [`registry_changed`](Self::registry_changed), with the current state of the registry. A
-    /// state from before an election would make the new controller resign.
+    /// Like [`apply_registry_view`](Self::apply_registry_view), with the current state of the
+    /// registry. A state from before an election would make the new controller resign.
     pub(crate) fn check_registry(&self, broker_epoch: i64) {
         let active = self.active.lock();
         let view = self.registry.watch().borrow().clone();
@@ -147,46 +148,53 @@ impl Controller {
         view: &RegistryView,
         broker_epoch: i64,
     ) {
-        let own = self.config.node_id;
-        let is_registered =
-            view.brokers.get(&own).is_some_and(|broker| broker.epoch == broker_epoch);
-        if active.as_ref().is_some_and(|active| Some(active.info) != view.controller) {
-            tracing::info!(broker = own, "this broker is no longer the controller");
+        let node_id = self.config.node_id;
+        let is_replaced =
+            active.as_ref().is_some_and(|active| Some(active.info) != view.controller);
+        if is_replaced {
+            tracing::info!(broker = node_id, "this broker is no longer the controller");
             *active = None;
         }
+
+        let is_registered =
+            view.brokers.get(&node_id).is_some_and(|broker| broker.epoch == broker_epoch);
         if view.controller.is_none() && is_registered {
-            match self.registry.elect(own, broker_epoch) {
-                Ok((info, state)) => {
-                    tracing::info!(
-                        broker = own,
-                        epoch = info.epoch,
-                        "this broker is the controller"
-                    );
-                    let engine = ControllerEngine::elected(self.config.clone(), state);
-                    let _is_active = IsActive::new(self);
-                    *active = Some(ActiveController {
-                        info,
-                        engine,
-                        channels: self.channels(),
-                        _is_active,
-                    });
-                }
-                // Another broker was elected, or the session of this one has timed out. The
-                // registry will report it.
-                Err(error) => tracing::debug!(broker = own, %error, "not elected"),
-            }
+            *active = self.run_for_election(broker_epoch);
         }
-        if let Some(controller) = active.as_mut() {
-            if let Some(channels) = &mut controller.channels {
-                channels.brokers_changed(&view.brokers);
-            }
-            let info = controller.info;
-            let brokers = &view.brokers;
-            if let Err(error) = self.transaction(active, |engine| engine.handle_brokers(brokers)) {
-                tracing::error!(%error, "the controller cannot save the list of live brokers: it resigns");
-                self.resign_if_active(info);
-            }
+
+        let Some(controller) = active.as_mut() else { return };
+        if let Some(channels) = &mut controller.channels {
+            channels.brokers_changed(&view.brokers);
         }
+
+        let info = controller.info;
+        if let Err(error) = self.transaction(active, |engine| engine.handle_brokers(&view.brokers))
+        {
+            tracing::error!(
+                %error,
+                "the controller cannot save the list of live brokers: it resigns"
+            );
+            self.resign_if_active(info);
+        }
+    }
+
+    /// Asks the registry to make this broker the controller. Returns `None` if it refuses.
+    fn run_for_election(&self, broker_epoch: i64) -> Option<ActiveController> {
+        let node_id = self.config.node_id;
+        let (info, state) = match self.registry.elect(node_id, broker_epoch) {
+            Ok(elected) => elected,
+            // Another broker was elected, or the session of this one has timed out. The registry
+            // will report it.
+            Err(error) => {
+                tracing::debug!(broker = node_id, %error, "not elected");
+                return None;
+            }
+        };
+
+        tracing::info!(broker = node_id, epoch = info.epoch, "this broker is the controller");
+        let engine = ControllerEngine::elected(self.config.clone(), state);
+        let _is_active = IsActive::new(self);
+        Some(ActiveController { info, engine, channels: self.channels(), _is_active })
     }
 
     /// Sends no further request, even while a caller still waits for one of its operations.
@@ -210,12 +218,14 @@ impl Controller {
     /// Runs the timeouts of the engine while this broker is the active controller. Never returns.
     pub(crate) async fn run_timeouts(self: Arc<Self>) {
         loop {
+            // Subscribe before reading the timeout, so that no event in between is missed.
             let event = self.events.notified();
             let controller = self.clone();
             let read_state = move || {
                 controller.active.lock().as_ref().map(|active| active.engine.next_timeout())
             };
             let Ok(next) = blocking(read_state).await else { return };
+
             let due = match next {
                 None => None,
                 // The controller was just elected.
@@ -229,6 +239,7 @@ impl Controller {
                     None => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 biased;
                 () = due => {
@@ -263,7 +274,9 @@ impl Controller {
     pub(super) async fn resign_from(self: Arc<Self>, epoch: i32) {
         let done = blocking(move || {
             let info = self.active.lock().as_ref().map(|active| active.info);
-            if let Some(info) = info.filter(|info| info.epoch == epoch) {
+            if let Some(info) = info
+                && info.epoch == epoch
+            {
                 // Resigning starts an election. That is also right if the broker was wrong and
                 // there is no newer controller.
                 self.resign_if_active(info);
@@ -317,6 +330,7 @@ impl Controller {
                     .collect()
             }))
         };
+
         let responses =
             self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
         self.wait_for_brokers(names, responses, validate_only, wait).await
@@ -335,12 +349,14 @@ impl Controller {
                 topics.iter().map(|topic| engine.handle_delete_topic(topic)).collect()
             })
         };
+
         let responses: Vec<Result<(String, Uuid), _>> =
             self.run(handle).await.unwrap_or_else(|error| vec![Err(error); count]);
         let name = |response: &Result<(String, Uuid), _>| match response {
             Ok((name, _)) => name.clone(),
             Err(_) => String::new(),
         };
+
         self.wait_for_brokers(responses.iter().map(name).collect(), responses, false, wait).await
     }
 
@@ -365,6 +381,7 @@ impl Controller {
                 topics.into_iter().map(grow).collect()
             }))
         };
+
         let responses =
             self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
         self.wait_for_brokers(names, responses, validate_only, wait).await
@@ -505,6 +522,7 @@ impl Controller {
         let Some(ActiveController { engine, .. }) = active.as_mut() else {
             return Err(not_controller());
         };
+
         let before = engine.clone();
         self.update_defaults(engine);
         let response = handle(engine);
@@ -519,6 +537,7 @@ impl Controller {
             .for_broker(self.config.node_id)
             .broker_value("unclean.leader.election.enable");
         engine.set_unclean_default(dynamic.unwrap_or(self.config.unclean_leader_election));
+
         let min_insync_replicas = engine.live.keys().chain([&self.config.node_id]).map(|id| {
             let dynamic =
                 self.registry.configs().for_broker(*id).broker_value("min.insync.replicas");
@@ -538,16 +557,18 @@ impl Controller {
         let Some(ActiveController { engine, channels, info, .. }) = active.as_mut() else {
             return Err(not_controller());
         };
+
         let info = *info;
         let mut saved = before.state().clone();
-        let mut nothing_done = true;
+        let mut has_sent_request = false;
+
         while let Some(effect) = engine.poll_effect() {
             match effect {
                 // The last state contains all earlier ones, so one write is enough.
                 Effect::Persist if Arc::ptr_eq(&saved, engine.state()) => {}
                 Effect::Persist => match self.registry.write(engine.state().clone()) {
                     Ok(()) => saved = engine.state().clone(),
-                    Err(ClusterRegistryError::Disk(error)) if nothing_done => {
+                    Err(ClusterRegistryError::Disk(error)) if !has_sent_request => {
                         *engine = before;
                         return Err(failed(&error));
                     }
@@ -559,20 +580,22 @@ impl Controller {
                     }
                 },
                 Effect::Send(request) => {
-                    nothing_done = false;
+                    has_sent_request = true;
                     match (&self.delivery, &*channels) {
                         (_, Some(channels)) => channels.send(request),
                         (ControlTransport::Local(broker), _) => match broker.handle(&request) {
                             Ok(failed) => engine.handle_response(request.id, &failed),
-                            Err(code) => {
-                                tracing::error!(%code, "this broker rejected a request of its own controller");
-                            }
+                            Err(code) => tracing::error!(
+                                %code,
+                                "this broker rejected a request of its own controller"
+                            ),
                         },
                         (ControlTransport::Wire(..), None) => {}
                     }
                 }
             }
         }
+
         drop(active);
         self.events.notify_waiters();
         Ok(())
@@ -593,6 +616,7 @@ impl Controller {
         if let Err(error) = self.registry.resign(info) {
             tracing::debug!(%error, "another controller was elected already");
         }
+
         match error {
             ClusterRegistryError::Refused(RegistryError::StaleControllerEpoch { .. }) => {
                 not_controller()
@@ -613,32 +637,37 @@ impl Controller {
         if validate_only {
             return responses;
         }
-        let done = names.iter().zip(&responses).filter(|(_, response)| response.is_ok());
-        let mut left: Vec<String> = done.map(|(name, _)| name.clone()).rev().collect();
-        let all = async {
+
+        let succeeded = names.iter().zip(&responses).filter(|(_, response)| response.is_ok());
+        let mut incomplete: Vec<String> = succeeded.map(|(name, _)| name.clone()).rev().collect();
+        let all_complete = async {
             loop {
                 let event = self.events.notified();
-                left = self.clone().incomplete_topics(std::mem::take(&mut left)).await;
-                if left.is_empty() {
+                incomplete = self.clone().incomplete_topics(std::mem::take(&mut incomplete)).await;
+                if incomplete.is_empty() {
                     return;
                 }
                 event.await;
             }
         };
-        if timeout(wait, all).await.is_err() {
-            for (name, response) in names.iter().zip(&mut responses) {
-                if response.is_ok()
-                    && !self.clone().incomplete_topics(vec![name.clone()]).await.is_empty()
-                {
-                    let message = format!(
-                        "Timed out after {wait:?}: not all brokers have the changes of topic \
-                         {name} yet."
-                    );
-                    *response =
-                        Err(ControllerError { code: ErrorCode::REQUEST_TIMED_OUT, message });
-                }
+        if timeout(wait, all_complete).await.is_ok() {
+            return responses;
+        }
+
+        for (name, response) in names.iter().zip(&mut responses) {
+            if response.is_err() {
+                continue;
+            }
+            let is_complete = self.clone().incomplete_topics(vec![name.clone()]).await.is_empty();
+            if !is_complete {
+                let message = format!(
+                    "Timed out after {wait:?}: not all brokers have the changes of topic {name} \
+                     yet."
+                );
+                *response = Err(ControllerError { code: ErrorCode::REQUEST_TIMED_OUT, message });
             }
         }
+
         responses
     }
 

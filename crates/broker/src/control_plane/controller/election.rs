@@ -30,23 +30,26 @@ pub(crate) fn elect(
     is_eligible: impl Fn(i32) -> bool,
 ) -> Option<Election> {
     let may_lead = |id: i32| is_eligible(id) && isr.contains(&id);
-    let first = |may: &dyn Fn(i32) -> bool| replicas.iter().copied().find(|id| may(*id));
-    match kind {
-        ElectionKind::Preferred => {
-            let preferred = replicas.first().copied().filter(|id| may_lead(*id))?;
-            Some(Election { leader: preferred, isr: isr.to_vec() })
+
+    if kind == ElectionKind::Preferred {
+        let preferred = *replicas.first()?;
+        if !may_lead(preferred) {
+            return None;
         }
-        ElectionKind::Clean | ElectionKind::Unclean => match first(&may_lead) {
-            Some(leader) => Some(Election {
-                leader,
-                isr: isr.iter().copied().filter(|id| is_eligible(*id)).collect(),
-            }),
-            None if kind == ElectionKind::Unclean => {
-                first(&is_eligible).map(|leader| Election { leader, isr: vec![leader] })
-            }
-            None => None,
-        },
+        return Some(Election { leader: preferred, isr: isr.to_vec() });
     }
+
+    if let Some(leader) = replicas.iter().copied().find(|id| may_lead(*id)) {
+        let isr = isr.iter().copied().filter(|id| is_eligible(*id)).collect();
+        return Some(Election { leader, isr });
+    }
+
+    if kind == ElectionKind::Unclean {
+        let leader = replicas.iter().copied().find(|id| is_eligible(*id))?;
+        return Some(Election { leader, isr: vec![leader] });
+    }
+
+    None
 }
 
 #[cfg(test)]

@@ -32,10 +32,11 @@ impl ControllerEngine {
     /// Whether a broker that joins has all records of a partition that it had when a controller
     /// last saw it.
     pub(super) fn has_intact_log(&self, broker: i32, partition: (Uuid, i32)) -> bool {
-        let known = self.live.get(&broker).zip(self.state.broker_epochs.get(&broker));
-        known.is_some_and(|(live, seen)| {
-            *seen >= live.epoch || live.intact_logs.contains(partition, *seen)
-        })
+        let Some(live) = self.live.get(&broker) else { return false };
+        let Some(&last_seen_epoch) = self.state.broker_epochs.get(&broker) else { return false };
+
+        let has_same_registration = last_seen_epoch >= live.epoch;
+        has_same_registration || live.intact_logs.contains(partition, last_seen_epoch)
     }
 
     /// Elects a leader of a partition from the replicas in `isr`, or else as this module describes.
@@ -51,25 +52,44 @@ impl ControllerEngine {
         if kind == ElectionKind::Preferred {
             return elect(kind, replicas, isr, is_eligible);
         }
+
+        if let Some(election) = elect(ElectionKind::Clean, replicas, isr, is_eligible) {
+            return Some(election);
+        }
+
         let is_unclean = kind == ElectionKind::Unclean;
-        let outside_isr = || {
-            if !is_unclean && !partition.isr.is_empty() {
-                return None;
-            }
-            let is_complete = |id: &i32| partition.elr.contains(id) || replicas.len() == 1;
-            let leader =
-                replicas.iter().copied().find(|id| is_eligible(*id) && is_complete(id)).or_else(
-                    || {
-                        let logs = self.reported_logs((topic, number), partition);
-                        most_complete(&logs, &partition.last_known_elr)
-                            .filter(|_| is_unclean || logs.len() == replicas.len())
-                    },
-                )?;
-            Some(Election { leader, isr: vec![leader] })
-        };
-        elect(ElectionKind::Clean, replicas, isr, is_eligible)
-            .or_else(outside_isr)
-            .or_else(|| elect(kind, replicas, isr, is_eligible))
+        let may_look_outside_isr = is_unclean || partition.isr.is_empty();
+        if may_look_outside_isr
+            && let Some(leader) = self.best_outside_isr((topic, number), partition, is_unclean)
+        {
+            return Some(Election { leader, isr: vec![leader] });
+        }
+
+        // As the last resort, an unclean election takes any replica that is alive.
+        elect(kind, replicas, isr, is_eligible)
+    }
+
+    /// Returns an eligible leader replica, or else the replica with the most complete log. Only an
+    /// unclean election compares the logs before all replicas have reported theirs.
+    fn best_outside_isr(
+        &self,
+        (topic, number): (&str, i32),
+        partition: &PartitionRegistration,
+        is_unclean: bool,
+    ) -> Option<i32> {
+        let replicas = &partition.replicas;
+        let is_complete = |id: &i32| partition.elr.contains(id) || replicas.len() == 1;
+        let can_lead = |id: &i32| self.is_eligible(*id, topic, number) && is_complete(id);
+        if let Some(leader) = replicas.iter().copied().find(can_lead) {
+            return Some(leader);
+        }
+
+        let logs = self.reported_logs((topic, number), partition);
+        let have_all_reported = logs.len() == replicas.len();
+        if !is_unclean && !have_all_reported {
+            return None;
+        }
+        most_complete(&logs, &partition.last_known_elr)
     }
 
     /// The logs of the eligible replicas, as reported in the current leader epoch.
@@ -78,28 +98,35 @@ impl ControllerEngine {
         (topic, number): (&str, i32),
         partition: &PartitionRegistration,
     ) -> Vec<ReportedLog<'_>> {
-        let eligible = partition.replicas.iter().filter(|id| self.is_eligible(**id, topic, number));
-        let reported = eligible.filter_map(|id| {
-            let log = self
-                .live
-                .get(id)?
-                .leaderless_logs
-                .get(&(self.state.topics.get(topic)?.id, number))?;
-            (log.leader_epoch == partition.leader_epoch).then_some((*id, log))
-        });
-        reported.collect()
+        let Some(topic_id) = self.state.topics.get(topic).map(|topic| topic.id) else {
+            return Vec::new();
+        };
+
+        let mut logs = Vec::new();
+        for &id in &partition.replicas {
+            if self.is_eligible(id, topic, number)
+                && let Some(broker) = self.live.get(&id)
+                && let Some(log) = broker.leaderless_logs.get(&(topic_id, number))
+                && log.leader_epoch == partition.leader_epoch
+            {
+                logs.push((id, log));
+            }
+        }
+        logs
     }
 
     /// Elects the leaders of partitions that have waited for the reports of their replicas.
     pub(super) fn elect_by_reported_logs(&mut self) {
         let mut batch = Batch::default();
         for (name, topic) in &Arc::clone(&self.state).topics {
-            for (number, partition) in
-                (0..).zip(&topic.partitions).filter(|(_, state)| state.isr.is_empty())
-            {
-                if let Some(Election { leader, isr }) =
-                    self.elect_leader(ElectionKind::Clean, (name, number), partition, &[])
-                {
+            for (number, partition) in (0..).zip(&topic.partitions) {
+                if !partition.isr.is_empty() {
+                    continue;
+                }
+
+                let election =
+                    self.elect_leader(ElectionKind::Clean, (name, number), partition, &[]);
+                if let Some(Election { leader, isr }) = election {
                     tracing::info!(
                         topic = name,
                         number,
@@ -111,6 +138,7 @@ impl ControllerEngine {
                 }
             }
         }
+
         if !batch.is_empty() {
             self.commit(&batch);
         }
@@ -127,11 +155,15 @@ impl ControllerEngine {
         let was_complete = |id: &i32| before.isr.contains(id) || before.elr.contains(id);
         let may_commit =
             next.isr.len() >= effective_min_isr(self.min_insync_replicas(topic), &next.replicas);
+
+        // The replicas outside the ISR stop being complete when the high watermark can advance
+        // without them, or when a replica leads that was not complete itself.
         if next.leader != NO_LEADER && (may_commit || !was_complete(&next.leader)) {
             next.elr = Vec::new();
             next.last_known_elr = Vec::new();
             return;
         }
+
         let outside_isr = next.replicas.iter().copied().filter(|id| !next.isr.contains(id));
         let (last_known_elr, others): (Vec<_>, Vec<_>) =
             outside_isr.partition(|id| next.last_known_elr.contains(id));
@@ -142,7 +174,11 @@ impl ControllerEngine {
     fn min_insync_replicas(&self, topic: &str) -> i32 {
         let own =
             self.state.topics.get(topic).and_then(|topic| topic.configs.get("min.insync.replicas"));
-        own.map_or(self.default_min_insync_replicas, |value| value.trim().parse().ok()).unwrap_or(1)
+        let count = match own {
+            Some(value) => value.trim().parse().ok(),
+            None => self.default_min_insync_replicas,
+        };
+        count.unwrap_or(1)
     }
 
     /// Sets the default of `min.insync.replicas`.
@@ -150,6 +186,7 @@ impl ControllerEngine {
         if self.default_min_insync_replicas.replace(count) == Some(count) {
             return;
         }
+
         let before = Arc::clone(&self.state);
         before.topics.keys().for_each(|topic| self.apply_min_insync_replicas(topic));
         if !Arc::ptr_eq(&before, &self.state) {
@@ -180,12 +217,19 @@ type ReportedLog<'a> = (i32, &'a LeaderlessLog);
 /// checks this rule against all small partitions.
 pub(super) fn most_complete(logs: &[ReportedLog<'_>], last_known_elr: &[i32]) -> Option<i32> {
     let base = longest(logs, |(id, _)| last_known_elr.contains(id));
-    let best = longest(logs, |(_, log)| base.is_none_or(|(_, base)| contains(log, base)))?;
+    let (best_id, best) =
+        longest(logs, |(_, log)| base.is_none_or(|(_, base)| contains(log, base)))?;
+
+    // If the best log is damaged, prefer an undamaged one that reaches past the start of the damage
+    // and has everything that the best one knows to be committed.
     let fills_gap = |(_, log): &ReportedLog<'_>| {
-        let reaches_gap = best.1.damaged_from.is_some_and(|from| log.end_offset > from);
-        reaches_gap && log.damaged_from.is_none() && log.end_offset >= best.1.high_watermark
+        let reaches_gap = best.damaged_from.is_some_and(|from| log.end_offset > from);
+        reaches_gap && log.damaged_from.is_none() && log.end_offset >= best.high_watermark
     };
-    Some(longest(logs, fills_gap).unwrap_or(best).0)
+    match longest(logs, fills_gap) {
+        Some((id, _)) => Some(id),
+        None => Some(best_id),
+    }
 }
 
 /// The longest of the selected logs; the first one among equals.
@@ -196,18 +240,23 @@ fn longest<'a>(
     let selected = || logs.iter().copied().filter(&is_selected);
     // A log that retention has emptied may have no epoch, and still be ahead.
     let committed = selected().map(|(_, log)| log.high_watermark).max()?;
-    let best = selected().rev().max_by_key(|(_, log)| {
+    let (best_id, best) = selected().rev().max_by_key(|(_, log)| {
         let end = log.end_offset;
         let last_epoch = if log.start_offset == end && end > 0 { log.epochs.last() } else { None };
         let last_epoch = last_epoch.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
         (end >= committed, last_epoch, end, log.size, log.start_offset)
     })?;
+
     // Prefer such an emptied log to one that ends at the same offset without knowing that it is
     // committed. The latter has no more records, and its last ones may have been replaced.
     let is_emptied =
         |(_, log): &ReportedLog<'a>| log.start_offset == committed && log.end_offset == committed;
-    let is_doubtful = best.1.end_offset == committed && best.1.high_watermark < committed;
-    Some(selected().find(is_emptied).filter(|_| is_doubtful).unwrap_or(best))
+    let is_doubtful = best.end_offset == committed && best.high_watermark < committed;
+    if is_doubtful && let Some(emptied) = selected().find(is_emptied) {
+        return Some(emptied);
+    }
+
+    Some((best_id, best))
 }
 
 /// Whether the reports prove that `log` has the records of `base`, or has deleted them.
@@ -220,10 +269,12 @@ fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
     // A follower that fetched compacted records may have other start offsets for their epochs.
     let has_committed_more =
         log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;
+
     let has_same_end = match last_epoch {
         Some(_) => epoch_before(log, end) == last_epoch,
         None => continues_emptied(log, base),
     };
+
     log.end_offset >= end && (has_same_end || has_committed_more || log.start_offset >= end)
 }
 

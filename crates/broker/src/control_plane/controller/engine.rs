@@ -76,11 +76,36 @@ pub(super) struct LiveBroker {
     pub(super) leaderless_logs: Arc<LeaderlessLogs>,
 }
 
+impl LiveBroker {
+    fn new(registered: RegisteredBroker) -> Self {
+        let RegisteredBroker { epoch, info, log_dir_failed, intact_logs, leaderless_logs } =
+            registered;
+        Self {
+            epoch,
+            info,
+            shutting_down: false,
+            log_dir_failed,
+            offline: BTreeMap::new(),
+            intact_logs,
+            leaderless_logs,
+        }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct InFlightControlRequest {
     pub(super) broker: i32,
     /// The topics in the request, sorted.
     pub(super) topics: Vec<Arc<str>>,
+}
+
+/// The next state of a partition after brokers joined or died.
+struct PartitionChange {
+    topic: String,
+    number: i32,
+    next: PartitionRegistration,
+    /// False if only the ELRs change, which the brokers are not told about.
+    has_new_epoch: bool,
 }
 
 impl ControllerEngine {
@@ -119,10 +144,10 @@ impl ControllerEngine {
     /// Whether all live brokers have answered all requests about the topic: its leaders have their
     /// roles, and all metadata caches contain it.
     pub(crate) fn is_complete(&self, topic: &str) -> bool {
-        let about = |request: &InFlightControlRequest| {
+        let is_about_topic = |request: &InFlightControlRequest| {
             request.topics.binary_search_by(|name| (**name).cmp(topic)).is_ok()
         };
-        !self.in_flight.values().any(about)
+        !self.in_flight.values().any(is_about_topic)
     }
 
     /// Applies the list of live brokers. A broker with a new epoch has restarted.
@@ -131,36 +156,30 @@ impl ControllerEngine {
     /// controller, all brokers are new.
     pub(crate) fn handle_brokers(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) {
         let is_elected_just_now = self.live.is_empty();
+
+        // A broker that has restarted is handled twice: its old epoch dies here, and its new one
+        // joins below.
         let stays = |id: &i32, epoch: i64| {
             registered.get(id).is_some_and(|registered| registered.epoch == epoch)
         };
-        let before = self.live.len();
+        let live_before = self.live.len();
         self.live.retain(|id, broker| stays(id, broker.epoch));
-        let live = &self.live;
-        self.in_flight.retain(|_, request| live.contains_key(&request.broker));
-        let failed = self.record_failed_log_dirs(registered);
+        let has_dead_brokers = self.live.len() < live_before;
+        self.in_flight.retain(|_, request| self.live.contains_key(&request.broker));
+
+        let has_failed_log_dirs = self.record_failed_log_dirs(registered);
         let has_reports = self.record_leaderless_logs(registered);
-        if failed || self.live.len() < before {
+        if has_failed_log_dirs || has_dead_brokers {
             self.update_partitions(&BTreeSet::new(), BTreeSet::new());
         }
+
         let joined: BTreeSet<i32> =
             registered.keys().copied().filter(|id| !self.live.contains_key(id)).collect();
         if !joined.is_empty() {
             for id in &joined {
-                let RegisteredBroker { epoch, info, log_dir_failed, intact_logs, leaderless_logs } =
-                    registered[id].clone();
-                let offline = BTreeMap::new();
-                let broker = LiveBroker {
-                    epoch,
-                    info,
-                    shutting_down: false,
-                    log_dir_failed,
-                    offline,
-                    intact_logs,
-                    leaderless_logs,
-                };
-                self.live.insert(*id, broker);
+                self.live.insert(*id, LiveBroker::new(registered[id].clone()));
             }
+
             // A broker that restarted while there was no controller has lost its roles, and needs a
             // new leader epoch.
             let restarted = if is_elected_just_now {
@@ -170,6 +189,7 @@ impl ControllerEngine {
             };
             self.update_partitions(&restarted, joined);
         }
+
         if has_reports {
             self.elect_by_reported_logs();
         }
@@ -231,17 +251,20 @@ impl ControllerEngine {
     /// cannot use.
     pub(crate) fn handle_response(&mut self, id: RequestId, failed: &[(Arc<str>, i32)]) {
         let Some(request) = self.in_flight.remove(&id) else { return };
+
         if let Some(broker) = self.live.get_mut(&request.broker) {
             let mut has_changed = false;
             for (topic, partition) in failed {
                 has_changed |=
                     broker.offline.entry(topic.to_string()).or_default().insert(*partition);
             }
+
             // If the whole log directory has failed, failed partitions are not new information.
             if has_changed && !broker.log_dir_failed {
                 self.update_partitions(&BTreeSet::new(), BTreeSet::new());
             }
         }
+
         self.complete_deletions();
     }
 
@@ -249,34 +272,18 @@ impl ControllerEngine {
     /// lost records from the ISRs, and elects missing leaders. Sends the changes to all brokers,
     /// and everything to the brokers in `joined`.
     fn update_partitions(&mut self, restarted: &BTreeSet<i32>, joined: BTreeSet<i32>) {
-        let mut changes = Vec::new();
-        for (name, topic) in &self.state.topics {
-            let unclean = self.allows_unclean_election(topic);
-            for (number, partition) in (0i32..).zip(&topic.partitions) {
-                let demoted = demote(partition, |id| {
-                    joined.contains(&id) && !self.has_intact_log(id, (topic.id, number))
-                });
-                let current = demoted.as_ref().unwrap_or(partition);
-                let next = self
-                    .next_partition_state((name, number), current, unclean, restarted)
-                    .or_else(|| {
-                        (current.isr != partition.isr)
-                            .then(|| current.with_leader(current.leader, current.isr.clone()))
-                    });
-                let has_new_epoch = next.is_some();
-                changes.extend(
-                    next.or(demoted).map(|next| (name.clone(), number, next, has_new_epoch)),
-                );
-            }
-        }
-        let mut batch = Batch { joined, brokers_changed: true, ..Batch::default() };
+        // Decide first: `has_intact_log` needs the broker epochs that are overwritten next.
+        let changes = self.partition_changes(restarted, &joined);
+
         let state = Arc::make_mut(&mut self.state);
         for (id, broker) in &self.live {
             let seen = state.broker_epochs.entry(*id).or_insert(broker.epoch);
             *seen = broker.epoch.max(*seen);
         }
+
+        let mut batch = Batch { joined, brokers_changed: true, ..Batch::default() };
         let mut absent = BTreeSet::new();
-        for (name, number, next, has_new_epoch) in changes {
+        for PartitionChange { topic: name, number, next, has_new_epoch } in changes {
             if next.isr.is_empty() && has_new_epoch {
                 absent.extend(
                     next.replicas.iter().copied().filter(|id| !self.is_online(*id, &name, number)),
@@ -287,12 +294,54 @@ impl ControllerEngine {
                 batch.change(&name, number);
             }
         }
+
         if !absent.is_empty() {
-            tracing::warn!(brokers = ?absent, "the last in-sync replicas of partitions may have lost records: the partitions \
-                have no leader until these brokers return. If they never will, set \
-                unclean.leader.election.enable");
+            tracing::warn!(
+                brokers = ?absent,
+                "the last in-sync replicas of partitions may have lost records: the partitions \
+                 have no leader until these brokers return. If they never will, set \
+                 unclean.leader.election.enable"
+            );
         }
+
         self.commit(&batch);
+    }
+
+    fn partition_changes(
+        &self,
+        restarted: &BTreeSet<i32>,
+        joined: &BTreeSet<i32>,
+    ) -> Vec<PartitionChange> {
+        let mut changes = Vec::new();
+
+        for (name, topic) in &self.state.topics {
+            let unclean = self.allows_unclean_election(topic);
+            for (number, partition) in (0i32..).zip(&topic.partitions) {
+                let demoted = demote(partition, |id| {
+                    joined.contains(&id) && !self.has_intact_log(id, (topic.id, number))
+                });
+                let current = demoted.as_ref().unwrap_or(partition);
+
+                let mut next =
+                    self.next_partition_state((name, number), current, unclean, restarted);
+                // If the demotion alone has shrunk the ISR, that needs a new epoch too.
+                if next.is_none() && current.isr != partition.isr {
+                    next = Some(current.with_leader(current.leader, current.isr.clone()));
+                }
+
+                let has_new_epoch = next.is_some();
+                if let Some(next) = next.or(demoted) {
+                    changes.push(PartitionChange {
+                        topic: name.clone(),
+                        number,
+                        next,
+                        has_new_epoch,
+                    });
+                }
+            }
+        }
+
+        changes
     }
 
     /// The next state of a partition after brokers joined or died. `None` if it does not change.
@@ -309,35 +358,35 @@ impl ControllerEngine {
             online.iter().copied().filter(|id| !restarted.contains(id)).collect();
         // If only restarted replicas are left, keep them: all of them were in sync.
         let isr = if trusted.is_empty() { online } else { trusted };
-        let leads_on = isr.contains(&partition.leader) && !restarted.contains(&partition.leader);
-        if leads_on {
-            return (isr.len() < partition.isr.len())
-                .then(|| partition.with_leader(partition.leader, isr));
+
+        let keeps_leader =
+            isr.contains(&partition.leader) && !restarted.contains(&partition.leader);
+        if keeps_leader {
+            let has_shrunk = isr.len() < partition.isr.len();
+            return has_shrunk.then(|| partition.with_leader(partition.leader, isr));
         }
+
         let kind = if unclean { ElectionKind::Unclean } else { ElectionKind::Clean };
+
         // If the last leader may have lost records, no dead member of the ISR is better than the
         // others, so all of them become eligible leader replicas.
-        if isr.is_empty()
-            && partition.leader != NO_LEADER
-            && !partition.isr.contains(&partition.leader)
-        {
+        let is_leader_demoted =
+            partition.leader != NO_LEADER && !partition.isr.contains(&partition.leader);
+        if isr.is_empty() && is_leader_demoted {
             let emptied = partition.with_leader(NO_LEADER, isr);
-            let election = self.elect_leader(kind, (topic, number), &emptied, &[]);
-            return Some(
-                election.map_or(emptied, |election| {
-                    partition.with_leader(election.leader, election.isr)
-                }),
-            );
+            return match self.elect_leader(kind, (topic, number), &emptied, &[]) {
+                Some(election) => Some(partition.with_leader(election.leader, election.isr)),
+                None => Some(emptied),
+            };
         }
-        match self.elect_leader(kind, (topic, number), partition, &isr) {
-            Some(election) => Some(partition.with_leader(election.leader, election.isr)),
-            None => {
-                let isr =
-                    if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
-                let has_changed = partition.leader != NO_LEADER || isr != partition.isr;
-                has_changed.then(|| partition.with_leader(NO_LEADER, isr))
-            }
+
+        if let Some(election) = self.elect_leader(kind, (topic, number), partition, &isr) {
+            return Some(partition.with_leader(election.leader, election.isr));
         }
+
+        let isr = if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
+        let has_changed = partition.leader != NO_LEADER || isr != partition.isr;
+        has_changed.then(|| partition.with_leader(NO_LEADER, isr))
     }
 
     /// The live brokers that have restarted since the previous controller saved its state.
@@ -348,10 +397,10 @@ impl ControllerEngine {
     }
 
     pub(super) fn allows_unclean_election(&self, topic: &TopicState) -> bool {
-        let own = topic.configs.get("unclean.leader.election.enable");
-        own.map_or(self.config.unclean_leader_election, |value| {
-            value.trim().eq_ignore_ascii_case("true")
-        })
+        match topic.configs.get("unclean.leader.election.enable") {
+            Some(value) => value.trim().eq_ignore_ascii_case("true"),
+            None => self.config.unclean_leader_election,
+        }
     }
 
     pub(super) fn is_alive(&self, broker: i32) -> bool {
@@ -360,10 +409,10 @@ impl ControllerEngine {
 
     /// Whether the broker is alive and can use its replica.
     pub(super) fn is_online(&self, broker: i32, topic: &str, partition: i32) -> bool {
-        self.live.get(&broker).is_some_and(|broker| {
-            let offline = broker.offline.get(topic);
-            !broker.log_dir_failed && offline.is_none_or(|offline| !offline.contains(&partition))
-        })
+        let Some(broker) = self.live.get(&broker) else { return false };
+        let has_failed_log =
+            broker.offline.get(topic).is_some_and(|offline| offline.contains(&partition));
+        !broker.log_dir_failed && !has_failed_log
     }
 
     /// Whether the broker can get new partitions: its log directory works, and it is not shutting
@@ -386,6 +435,7 @@ impl ControllerEngine {
         if let Some(before) = self.state.partition(topic, number) {
             self.update_elr(topic, before, &mut next);
         }
+
         let topic = Arc::make_mut(&mut self.state).topic_mut(topic);
         let index = usize::try_from(number).unwrap_or(usize::MAX);
         if let Some(partition) = topic.and_then(|topic| topic.partitions.get_mut(index)) {
@@ -400,12 +450,16 @@ impl ControllerEngine {
         if done.is_empty() {
             return;
         }
+
         let state = Arc::make_mut(&mut self.state);
         for name in &done {
             state.deleting.remove(name);
             // Forget the topic's failed replicas, because a new topic with this name gets new logs.
-            self.live.values_mut().for_each(|broker| drop(broker.offline.remove(name)));
+            for broker in self.live.values_mut() {
+                broker.offline.remove(name);
+            }
         }
+
         self.effects.push_back(Effect::Persist);
     }
 }
@@ -426,6 +480,7 @@ fn demote(
     if lost.is_empty() {
         return None;
     }
+
     let mut next = partition.clone();
     next.isr.retain(|id| !lost.contains(id));
     next.elr.retain(|id| !lost.contains(id));
@@ -436,8 +491,11 @@ fn demote(
 /// The replica that stays in the ISR when all in-sync replicas are dead. The partition waits for
 /// its return.
 fn last_in_sync(partition: &PartitionRegistration) -> Option<i32> {
-    let leader = Some(partition.leader).filter(|leader| partition.isr.contains(leader));
-    leader.or(partition.isr.first().copied())
+    if partition.isr.contains(&partition.leader) {
+        Some(partition.leader)
+    } else {
+        partition.isr.first().copied()
+    }
 }
 
 /// Partition numbers by topic.
@@ -494,6 +552,7 @@ impl Batch {
         self.deleted.extend(later.deleted.iter().cloned());
         merge_partitions(&mut self.changed, &later.changed);
         merge_partitions(&mut self.announced, &later.announced);
+
         for (broker, topics) in &later.stopped {
             let stopped = self.stopped.entry(*broker).or_default();
             for (topic, partitions) in topics {

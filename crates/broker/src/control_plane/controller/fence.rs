@@ -25,20 +25,20 @@ pub(crate) struct ControlFence {
     /// The sequence number of the last accepted request from the current controller.
     sequence: i64,
     /// Whether a request was accepted since the broker registered.
-    is_known: bool,
+    has_accepted_request: bool,
 }
 
 impl ControlFence {
     /// Creates the fence of a broker that has registered.
     pub(crate) fn new(registration: Registration) -> Self {
         let Registration { controller_epoch, broker_epoch } = registration;
-        Self { controller_epoch, broker_epoch, sequence: -1, is_known: false }
+        Self { controller_epoch, broker_epoch, sequence: -1, has_accepted_request: false }
     }
 
     /// Updates the epochs after the broker has registered again.
     pub(crate) fn update_epochs(&mut self, registration: Registration) {
         self.broker_epoch = self.broker_epoch.max(registration.broker_epoch);
-        self.is_known = false;
+        self.has_accepted_request = false;
         self.record_controller_epoch(registration.controller_epoch);
     }
 
@@ -65,14 +65,18 @@ impl ControlFence {
         if controller_epoch < self.controller_epoch {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
-        let is_new = controller_epoch > self.controller_epoch || !self.is_known;
-        if controller_epoch == self.controller_epoch && sequence != -1 && sequence < self.sequence {
+        let is_late_copy =
+            controller_epoch == self.controller_epoch && sequence != -1 && sequence < self.sequence;
+        if is_late_copy {
             return Err(ErrorCode::INVALID_UPDATE_VERSION);
         }
+
+        let may_have_strays =
+            controller_epoch > self.controller_epoch || !self.has_accepted_request;
         self.record_controller_epoch(controller_epoch);
         self.sequence = self.sequence.max(sequence);
-        self.is_known = true;
-        Ok(is_new)
+        self.has_accepted_request = true;
+        Ok(may_have_strays)
     }
 
     /// Records a newer controller epoch and resets the sequence number.

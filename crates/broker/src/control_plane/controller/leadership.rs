@@ -27,6 +27,7 @@ impl ControllerEngine {
         changes: &[IsrChange],
     ) -> Result<Vec<Result<PartitionRegistration, ErrorCode>>, ControllerError> {
         self.check_broker_epoch(broker, broker_epoch)?;
+
         let mut batch = Batch::default();
         let responses: Vec<_> =
             changes.iter().map(|change| self.alter_partition(broker, change, &mut batch)).collect();
@@ -34,6 +35,7 @@ impl ControllerEngine {
             self.commit(&batch);
             self.complete_reassignments();
         }
+
         Ok(responses)
     }
 
@@ -47,6 +49,7 @@ impl ControllerEngine {
             self.state.topic_by_id(change.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
         let partition =
             topic.partition(change.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+
         if change.leader_epoch > partition.leader_epoch
             || change.partition_epoch > partition.partition_epoch
         {
@@ -59,6 +62,7 @@ impl ControllerEngine {
         if partition.leader != broker {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
         let isr: Vec<i32> = change.isr.iter().map(|(id, _)| *id).collect();
         if isr == partition.isr {
             // The leader repeats the request, because the response was lost.
@@ -67,20 +71,19 @@ impl ControllerEngine {
         if change.partition_epoch < partition.partition_epoch {
             return Err(ErrorCode::INVALID_UPDATE_VERSION);
         }
-        let is_set = (1..isr.len()).all(|at| !isr[at..].contains(&isr[at - 1]));
-        if !is_set
-            || !isr.contains(&broker)
-            || !isr.iter().all(|id| partition.replicas.contains(id))
-        {
+
+        let has_duplicates = (1..isr.len()).any(|at| isr[at..].contains(&isr[at - 1]));
+        let has_only_replicas = isr.iter().all(|id| partition.replicas.contains(id));
+        if has_duplicates || !isr.contains(&broker) || !has_only_replicas {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        if !change
-            .isr
-            .iter()
-            .all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, name, change.partition))
-        {
+
+        let is_eligible =
+            |&(id, epoch): &(i32, i64)| self.may_be_in_sync(id, epoch, name, change.partition);
+        if !change.isr.iter().all(is_eligible) {
             return Err(ErrorCode::INELIGIBLE_REPLICA);
         }
+
         let name = name.clone();
         let partition_epoch = partition.partition_epoch + 1;
         let next = PartitionRegistration { isr, partition_epoch, ..partition.clone() };
@@ -92,9 +95,13 @@ impl ControllerEngine {
     /// Whether a replica can join the ISR: its broker is alive, not shutting down, and has the
     /// epoch that the leader knows (KIP-841, KIP-903).
     fn may_be_in_sync(&self, broker: i32, epoch: i64, topic: &str, partition: i32) -> bool {
-        self.is_eligible(broker, topic, partition) && (epoch == -1 || self.live[&broker].epoch == epoch)
-            // A leader stays in its own ISR, even if it is shutting down.
-            || self.state.partition(topic, partition).is_some_and(|state| state.leader == broker)
+        // A leader stays in its own ISR, even if it is shutting down.
+        if self.state.partition(topic, partition).is_some_and(|state| state.leader == broker) {
+            return true;
+        }
+
+        self.is_eligible(broker, topic, partition)
+            && (epoch == -1 || self.live[&broker].epoch == epoch)
     }
 
     /// Prepares the shutdown of a broker: moves its leaderships, and removes it from ISRs that have
@@ -112,13 +119,16 @@ impl ControllerEngine {
         if let Some(live) = self.live.get_mut(&broker) {
             live.shutting_down = true;
         }
+
         let mut changes = Vec::new();
         let mut remaining = Vec::new();
         for (name, topic) in &self.state.topics {
-            let replicated =
-                (0i32..).zip(&topic.partitions).filter(|(_, state)| state.replicas.len() > 1);
-            for (number, state) in replicated.filter(|(_, state)| state.replicas.contains(&broker))
-            {
+            for (number, state) in (0i32..).zip(&topic.partitions) {
+                let is_replicated = state.replicas.len() > 1;
+                if !is_replicated || !state.replicas.contains(&broker) {
+                    continue;
+                }
+
                 match self.remove_from_isr(broker, (name, number), state) {
                     Some(next) => changes.push((name.clone(), number, next)),
                     None if state.leader == broker => remaining.push((name.clone(), number)),
@@ -126,6 +136,7 @@ impl ControllerEngine {
                 }
             }
         }
+
         if !changes.is_empty() {
             let mut batch = Batch::default();
             for (name, number, next) in changes {
@@ -137,6 +148,7 @@ impl ControllerEngine {
             }
             self.commit(&batch);
         }
+
         Ok(remaining)
     }
 
@@ -154,6 +166,7 @@ impl ControllerEngine {
                 elect(ElectionKind::Clean, &partition.replicas, &partition.isr, eligible)?;
             return Some(partition.with_leader(election.leader, election.isr));
         }
+
         let isr: Vec<i32> = partition.isr.iter().copied().filter(|id| *id != broker).collect();
         let leaves = isr.len() < partition.isr.len() && !isr.is_empty();
         leaves.then(|| partition.with_leader(partition.leader, isr))
@@ -167,31 +180,41 @@ impl ControllerEngine {
         kind: ElectionKind,
         partitions: Option<Vec<(String, i32)>>,
     ) -> Vec<((String, i32), Result<(), ControllerError>)> {
-        let all_that_need_it = partitions.is_none();
-        let partitions = partitions.unwrap_or_else(|| {
-            let topics = self.state.topics.iter();
-            let numbered = topics
-                .flat_map(|(name, topic)| (0i32..).zip(&topic.partitions).map(move |p| (name, p)));
-            numbered.map(|(name, (number, _))| (name.clone(), number)).collect()
-        });
+        let skips_needless = partitions.is_none();
+        let partitions = partitions.unwrap_or_else(|| self.all_partitions());
+
         let mut batch = Batch::default();
         let mut responses = Vec::new();
         for (name, number) in partitions {
-            let elected = self.elect_on_demand(kind, &name, number);
-            let response = elected.map(|next| {
-                self.set_partition(&name, number, next);
-                batch.change(&name, number);
-            });
+            let response = match self.elect_on_demand(kind, &name, number) {
+                Ok(next) => {
+                    self.set_partition(&name, number, next);
+                    batch.change(&name, number);
+                    Ok(())
+                }
+                Err(error) => Err(error),
+            };
+
             let is_needless =
                 response.as_ref().is_err_and(|error| error.code == ErrorCode::ELECTION_NOT_NEEDED);
-            if !(all_that_need_it && is_needless) {
+            if !(skips_needless && is_needless) {
                 responses.push(((name, number), response));
             }
         }
+
         if !batch.is_empty() {
             self.commit(&batch);
         }
         responses
+    }
+
+    fn all_partitions(&self) -> Vec<(String, i32)> {
+        let mut all = Vec::new();
+        for (name, topic) in &self.state.topics {
+            let numbers = (0i32..).take(topic.partitions.len());
+            all.extend(numbers.map(|number| (name.clone(), number)));
+        }
+        all
     }
 
     fn elect_on_demand(
@@ -203,6 +226,7 @@ impl ControllerEngine {
         let Some(partition) = self.state.partition(topic, number) else {
             return refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "The partition does not exist.");
         };
+
         let not_needed = match kind {
             ElectionKind::Preferred => partition.replicas.first() == Some(&partition.leader),
             ElectionKind::Clean | ElectionKind::Unclean => partition.leader != NO_LEADER,
@@ -213,6 +237,7 @@ impl ControllerEngine {
                 "Leader election not needed for topic partition.",
             );
         }
+
         match self.elect_leader(kind, (topic, number), partition, &partition.isr) {
             Some(election) => Ok(partition.with_leader(election.leader, election.isr)),
             None if kind == ElectionKind::Preferred => refuse(
@@ -265,6 +290,13 @@ impl ControllerEngine {
 /// Time from the election of a controller to its first check.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 
+/// The partitions whose preferred leader is one broker.
+#[derive(Default)]
+struct PreferredPartitions {
+    count: usize,
+    led_by_others: Vec<(String, i32)>,
+}
+
 impl ControllerEngine {
     /// The time of the next rebalance. `None` before the first call of
     /// [`handle_time`](Self::handle_time), or if it is disabled.
@@ -276,6 +308,7 @@ impl ControllerEngine {
     /// schedules the first check.
     pub(crate) fn handle_time(&mut self, now: Duration) {
         let Some(rebalance) = self.config.leader_rebalance else { return };
+
         // Check soon after an election. The previous controller has probably died, and its
         // partitions have then left their preferred leader.
         let first = FIRST_CHECK_DELAY.min(rebalance.check_interval);
@@ -283,6 +316,7 @@ impl ControllerEngine {
         if now < due {
             return;
         }
+
         self.next_rebalance = Some(now.saturating_add(rebalance.check_interval));
         let unbalanced = self.unbalanced(rebalance.imbalance_percentage);
         if !unbalanced.is_empty() {
@@ -295,27 +329,28 @@ impl ControllerEngine {
     /// Returns the partitions to move back to their preferred leader. A live broker's partitions
     /// are included if others lead more than `percentage` of those that prefer it.
     fn unbalanced(&self, percentage: u32) -> Vec<(String, i32)> {
-        let mut preferred: BTreeMap<i32, (usize, Vec<(String, i32)>)> = BTreeMap::new();
+        let mut by_broker: BTreeMap<i32, PreferredPartitions> = BTreeMap::new();
         for (name, topic) in &self.state.topics {
             for (number, partition) in (0i32..).zip(&topic.partitions) {
-                let Some(first) = partition.replicas.first().filter(|id| self.is_alive(**id))
-                else {
+                let Some(&preferred_leader) = partition.replicas.first() else { continue };
+                if !self.is_alive(preferred_leader) {
                     continue;
-                };
-                let (count, led_by_others) = preferred.entry(*first).or_default();
-                *count += 1;
-                if partition.leader != *first && !partition.is_reassigning() {
-                    led_by_others.push((name.clone(), number));
+                }
+
+                let preferred = by_broker.entry(preferred_leader).or_default();
+                preferred.count += 1;
+                if partition.leader != preferred_leader && !partition.is_reassigning() {
+                    preferred.led_by_others.push((name.clone(), number));
                 }
             }
         }
-        let too_many = |(count, led_by_others): &(usize, Vec<_>)| {
-            led_by_others.len() * 100 > count * percentage as usize
-        };
-        preferred
-            .into_values()
-            .filter(too_many)
-            .flat_map(|(_, led_by_others)| led_by_others)
-            .collect()
+
+        let mut unbalanced = Vec::new();
+        for PreferredPartitions { count, led_by_others } in by_broker.into_values() {
+            if led_by_others.len() * 100 > count * percentage as usize {
+                unbalanced.extend(led_by_others);
+            }
+        }
+        unbalanced
     }
 }

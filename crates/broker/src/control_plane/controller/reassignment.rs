@@ -14,6 +14,14 @@ use super::{ControllerError, ElectionKind, elect};
 use crate::cluster_state::PartitionRegistration;
 use crate::replica_manager::StopReplicaPartition;
 
+/// A reassignment whose old replicas can be removed.
+struct CompletedReassignment {
+    topic: String,
+    number: i32,
+    next: PartitionRegistration,
+    removed: Vec<i32>,
+}
+
 impl ControllerEngine {
     /// Starts to move each partition to its target replicas, with one request to each broker
     /// (AlterPartitionReassignments). `None` cancels a reassignment. With `keeps_factor`, the
@@ -41,6 +49,7 @@ impl ControllerEngine {
             };
             wanted.into_iter().map(start).collect()
         });
+
         self.complete_reassignments();
         results
     }
@@ -78,6 +87,7 @@ impl ControllerEngine {
                 );
             }
         };
+
         let original = partition.original_replicas();
         if keeps_factor && target.len() != original.len() {
             return refuse(
@@ -90,14 +100,18 @@ impl ControllerEngine {
                 ),
             );
         }
+
         let added = target.iter().copied().filter(|id| !original.contains(id));
         let removed = original.iter().copied().filter(|id| !target.contains(id));
         let adding_replicas: Vec<i32> = added.collect();
         let removing_replicas: Vec<i32> = removed.collect();
         let mut replicas = target.clone();
         replicas.extend(&removing_replicas);
+
+        // An earlier reassignment may have added replicas that this one does not want.
         let dropped: Vec<i32> =
             partition.replicas.iter().copied().filter(|id| !replicas.contains(id)).collect();
+
         let next = PartitionRegistration {
             replicas,
             adding_replicas,
@@ -111,6 +125,7 @@ impl ControllerEngine {
                  no leader.",
             );
         };
+
         self.replace_replicas(topic, number, next, &dropped);
         Ok(())
     }
@@ -128,27 +143,32 @@ impl ControllerEngine {
 
     /// Completes the reassignments whose new replicas have caught up.
     pub(super) fn complete_reassignments(&mut self) {
-        let done: Vec<(String, i32, PartitionRegistration)> = self
-            .reassignments()
-            .filter(|(_, _, partition)| can_complete(partition))
-            .filter_map(|(name, number, partition)| {
-                let next = PartitionRegistration {
-                    replicas: partition.target_replicas(),
-                    adding_replicas: Vec::new(),
-                    removing_replicas: Vec::new(),
-                    ..partition.clone()
-                };
-                let next = self.limited_to_replicas(name, number, &next)?;
-                Some((name.to_owned(), number, next))
-            })
-            .collect();
+        let mut completed = Vec::new();
+        for (topic, number, partition) in self.reassignments() {
+            if !can_complete(partition) {
+                continue;
+            }
+
+            let target = PartitionRegistration {
+                replicas: partition.target_replicas(),
+                adding_replicas: Vec::new(),
+                removing_replicas: Vec::new(),
+                ..partition.clone()
+            };
+            if let Some(next) = self.limited_to_replicas(topic, number, &target) {
+                let removed = partition.removing_replicas.clone();
+                completed.push(CompletedReassignment {
+                    topic: topic.to_owned(),
+                    number,
+                    next,
+                    removed,
+                });
+            }
+        }
+
         self.batched(|engine| {
-            for (name, number, next) in done {
-                let before = engine
-                    .state
-                    .partition(&name, number)
-                    .map(|state| state.removing_replicas.clone());
-                engine.replace_replicas(&name, number, next, &before.unwrap_or_default());
+            for CompletedReassignment { topic, number, next, removed } in completed {
+                engine.replace_replicas(&topic, number, next, &removed);
             }
         });
     }
@@ -166,6 +186,7 @@ impl ControllerEngine {
         if isr.contains(&partition.leader) {
             return Some(partition.with_leader(partition.leader, isr));
         }
+
         let eligible = |id| self.is_eligible(id, topic, number);
         let election = elect(ElectionKind::Clean, &partition.replicas, &isr, eligible);
         match election {
@@ -193,6 +214,7 @@ impl ControllerEngine {
         for broker in dropped {
             batch.stop(*broker, topic, stop);
         }
+
         batch.change(topic, number);
         self.set_partition(topic, number, next);
         self.commit(&batch);

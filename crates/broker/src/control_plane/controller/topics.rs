@@ -28,6 +28,7 @@ impl ControllerEngine {
         self.check_total_created(std::slice::from_ref(&request))?;
         self.check_new_name(&request.name)?;
         let configs = validate_configs(request.configs)?;
+
         let assignments = if request.assignments.is_empty() {
             let partitions = self.validate_partition_count(request.num_partitions)?;
             let factor = self.validate_replication_factor(request.replication_factor)?;
@@ -42,6 +43,7 @@ impl ControllerEngine {
             }
             self.validate_assignments(request.assignments, None)?
         };
+
         let created = CreatedTopic {
             id: request.id,
             num_partitions: i32::try_from(assignments.len()).unwrap_or(i32::MAX),
@@ -57,6 +59,7 @@ impl ControllerEngine {
             let topic = TopicState { id: request.id, configs, partitions: partitions.collect() };
             self.store_partitions(&request.name, topic, 0);
         }
+
         Ok(created)
     }
 
@@ -74,6 +77,7 @@ impl ControllerEngine {
                 "This server does not host this topic-partition.",
             );
         };
+
         let current = topic.partitions.len();
         self.check_total_added(&[(name, count)])?;
         let wanted = usize::try_from(count).unwrap_or(0);
@@ -114,6 +118,7 @@ impl ControllerEngine {
                 );
             }
         };
+
         if !validate_only {
             let mut topic = TopicState::clone(topic);
             let usable = |id| self.is_usable(id);
@@ -122,6 +127,7 @@ impl ControllerEngine {
             );
             self.store_partitions(name, topic, current);
         }
+
         Ok(())
     }
 
@@ -152,9 +158,9 @@ impl ControllerEngine {
     /// POLICY_VIOLATION.
     pub(crate) fn check_total_added(&self, topics: &[(&str, i32)]) -> Result<(), ControllerError> {
         check_total(topics.iter().map(|(name, count)| {
-            let current = self.state.topics.get(*name).map(|topic| topic.partitions.len());
+            let Some(topic) = self.state.topics.get(*name) else { return 0 };
             let wanted = usize::try_from(*count).unwrap_or(0);
-            current.map_or(0, |current| wanted.saturating_sub(current))
+            wanted.saturating_sub(topic.partitions.len())
         }))
     }
 
@@ -181,6 +187,7 @@ impl ControllerEngine {
                 }
             },
         };
+
         let state = Arc::make_mut(&mut self.state);
         let Some(topic) = state.topics.remove(&name) else {
             return refuse(
@@ -190,6 +197,7 @@ impl ControllerEngine {
         };
         let id = topic.id;
         state.deleting.insert(name.clone(), topic);
+
         self.commit(&Batch { deleted: BTreeSet::from([name.clone()]), ..Batch::default() });
         Ok((name, id))
     }
@@ -215,15 +223,19 @@ impl ControllerEngine {
                 _ => SettingScope::Topic.default_list(name),
             },
         )?;
+
         let code = if name.is_empty() {
             ErrorCode::INVALID_REQUEST
         } else {
             ErrorCode::INVALID_TOPIC_EXCEPTION
         };
-        validate_topic_name(name).or_else(|message| refuse(code, message))?;
+        if let Err(message) = validate_topic_name(name) {
+            return refuse(code, message);
+        }
         let configs = validate_configs(
             configs.into_iter().map(|(name, value)| (name, Some(value))).collect(),
         )?;
+
         let Some(topic) = topic else {
             return refuse(
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -233,6 +245,7 @@ impl ControllerEngine {
         if validate_only {
             return Ok(());
         }
+
         warn_of_ignored(name, &configs);
         let was_clean = !self.allows_unclean_election(topic);
         if let Some(topic) = Arc::make_mut(&mut self.state).topic_mut(name) {
@@ -240,6 +253,7 @@ impl ControllerEngine {
         }
         self.apply_min_insync_replicas(name);
         self.commit(&Batch { configs_changed: true, ..Batch::default() });
+
         let is_unclean =
             self.state.topics.get(name).is_some_and(|topic| self.allows_unclean_election(topic));
         if was_clean && is_unclean {
@@ -253,6 +267,7 @@ impl ControllerEngine {
         for (number, _) in (0i32..).zip(&topic.partitions).skip(first_new) {
             batch.change(name, number);
         }
+
         Arc::make_mut(&mut self.state).topics.insert(name.to_owned(), Arc::new(topic));
         self.commit(&batch);
     }
@@ -306,6 +321,8 @@ impl ControllerEngine {
                 format!("Topic '{name}' already exists."),
             );
         }
+
+        // Only a name with one of these characters can collide with another one.
         if !name.contains(['.', '_']) {
             return Ok(());
         }
@@ -351,6 +368,7 @@ impl ControllerEngine {
         assignments.sort_unstable();
         let factor =
             factor.or(assignments.first().map(|(_, replicas)| replicas.len())).unwrap_or(0);
+
         for (expected, (partition, replicas)) in (0i32..).zip(&assignments) {
             if *partition != expected {
                 return invalid(format!(
@@ -365,6 +383,7 @@ impl ControllerEngine {
                     replicas.len()
                 ));
             }
+
             let distinct: BTreeSet<_> = replicas.iter().collect();
             if distinct.len() != replicas.len() {
                 return invalid(format!(
@@ -372,16 +391,16 @@ impl ControllerEngine {
                 ));
             }
             self.check_registered(replicas)?;
-            if !replicas
-                .iter()
-                .any(|id| self.live.get(id).is_some_and(|broker| !broker.shutting_down))
-            {
+
+            let can_lead = |id: &i32| self.live.get(id).is_some_and(|broker| !broker.shutting_down);
+            if !replicas.iter().any(can_lead) {
                 return invalid(format!(
                     "All brokers in the manual partition assignment {replicas:?} are fenced or in \
                      controlled shutdown, so the partition would have no leader."
                 ));
             }
         }
+
         Ok(assignments.into_iter().map(|(_, replicas)| replicas).collect())
     }
 
@@ -430,6 +449,7 @@ fn validate_configs(
 ) -> Result<BTreeMap<String, String>, ControllerError> {
     let mut checked = BTreeMap::new();
     let mut config = LogConfig::default();
+
     for (name, value) in configs {
         let Some(value) = value else {
             return refuse(
@@ -437,16 +457,21 @@ fn validate_configs(
                 format!("Null value not supported for topic configs: {name}"),
             );
         };
-        SettingScope::Topic
-            .check(&name, &value)
-            .unwrap_or_else(|| match config.get(&name) {
-                Some(_) => config.set(&name, &value).map_err(|error| error.to_string()),
-                // Keep Kafka's wording, because clients match on it.
-                None => Err(format!("Unknown topic config name: {name:.200}")),
-            })
-            .or_else(|message| refuse(ErrorCode::INVALID_CONFIG, message))?;
+
+        let result = match SettingScope::Topic.check(&name, &value) {
+            Some(result) => result,
+            None if config.get(&name).is_some() => {
+                config.set(&name, &value).map_err(|error| error.to_string())
+            }
+            // Keep Kafka's wording, because clients match on it.
+            None => Err(format!("Unknown topic config name: {name:.200}")),
+        };
+        if let Err(message) = result {
+            return refuse(ErrorCode::INVALID_CONFIG, message);
+        }
         checked.insert(name, value);
     }
+
     if config.min_compaction_lag_ms > config.max_compaction_lag_ms {
         return refuse(
             ErrorCode::INVALID_CONFIG,
@@ -471,6 +496,7 @@ pub(crate) fn apply_config_changes(
                 format!("Error due to duplicate config keys: {name} occurs twice."),
             );
         }
+
         let value = match (op, value) {
             (ConfigOp::Delete, _) => {
                 configs.remove(&name);
@@ -493,6 +519,7 @@ pub(crate) fn apply_config_changes(
                 edit_list(configs.get(&name).unwrap_or(&default), op, &value)
             }
         };
+
         configs.insert(name, value);
     }
     Ok(configs)
@@ -500,7 +527,12 @@ pub(crate) fn apply_config_changes(
 
 /// Adds items to a list, or removes them.
 fn edit_list(current: &str, op: ConfigOp, edit: &str) -> String {
-    let mut skipped: BTreeSet<_> = list_items(edit).filter(|_| op == ConfigOp::Subtract).collect();
+    let mut skipped = BTreeSet::new();
+    if op == ConfigOp::Subtract {
+        skipped.extend(list_items(edit));
+    }
+
+    // Each item that is kept joins `skipped`, which removes duplicates.
     list_items(current)
         .chain(list_items(edit))
         .filter(|item| skipped.insert(*item))
@@ -525,6 +557,7 @@ pub(crate) fn validate_topic_name(name: &str) -> Result<(), String> {
              {MAX_NAME_LENGTH}"
         ));
     }
+
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if !name.chars().all(legal) {
         return Err(format!(

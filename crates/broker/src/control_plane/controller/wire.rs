@@ -59,6 +59,7 @@ pub(crate) fn leader_and_isr_request(
         host_name: leader.host.clone(),
         port: i32::from(leader.port),
     };
+
     LeaderAndIsrRequest {
         controller_id: head.controller_id,
         controller_epoch: head.stamp.controller_epoch,
@@ -76,6 +77,7 @@ pub(crate) fn leader_and_isr(request: LeaderAndIsrRequest) -> (ControlStamp, Lea
         broker_epoch: request.broker_epoch,
         sequence: request.control_sequence,
     };
+
     let state = |state: LeaderAndIsrPartitionState| PartitionRegistration {
         replicas: state.replicas,
         isr: state.isr,
@@ -100,6 +102,7 @@ pub(crate) fn leader_and_isr(request: LeaderAndIsrRequest) -> (ControlStamp, Lea
         let port = u16::try_from(leader.port).ok()?;
         Some(LiveLeader { id: leader.broker_id, host: leader.host_name, port })
     };
+
     let body = LeaderAndIsr {
         topics: request.topic_states.into_iter().map(topic).collect(),
         live_leaders: request.live_leaders.into_iter().filter_map(leader).collect(),
@@ -120,6 +123,7 @@ pub(crate) fn stop_replica_request(
         topic_name: topic.name.to_string(),
         partition_states: topic.partitions.iter().map(partition).collect(),
     };
+
     StopReplicaRequest {
         controller_id: head.controller_id,
         controller_epoch: head.stamp.controller_epoch,
@@ -136,6 +140,7 @@ pub(crate) fn stop_replica(request: StopReplicaRequest) -> (ControlStamp, StopRe
         broker_epoch: request.broker_epoch,
         sequence: request.control_sequence,
     };
+
     let partition = |partition: StopReplicaPartitionState| StopReplicaPartition {
         partition: partition.partition_index,
         leader_epoch: partition.leader_epoch,
@@ -145,6 +150,7 @@ pub(crate) fn stop_replica(request: StopReplicaRequest) -> (ControlStamp, StopRe
         name: topic.topic_name.into(),
         partitions: topic.partition_states.into_iter().map(partition).collect(),
     };
+
     (stamp, StopReplica { topics: request.topic_states.into_iter().map(topic).collect() })
 }
 
@@ -167,6 +173,7 @@ pub(crate) fn update_metadata_request(
         topic_id: topic.id,
         partition_states: topic.partitions.iter().map(partition).collect(),
     };
+
     let endpoint = |endpoint: &BrokerEndpoint| UpdateMetadataEndpoint {
         port: i32::from(endpoint.port),
         host: endpoint.host.clone(),
@@ -179,6 +186,7 @@ pub(crate) fn update_metadata_request(
         rack: broker.rack.clone(),
         ..Default::default()
     };
+
     UpdateMetadataRequest {
         controller_id: update.controller_id,
         controller_epoch: update.controller_epoch,
@@ -196,6 +204,7 @@ pub(crate) fn metadata_update(request: UpdateMetadataRequest) -> (ControlStamp, 
         broker_epoch: request.broker_epoch,
         sequence: request.control_sequence,
     };
+
     let partition = |state: UpdateMetadataPartitionState| PartitionUpdate {
         partition: state.partition_index,
         leader: state.leader,
@@ -209,6 +218,7 @@ pub(crate) fn metadata_update(request: UpdateMetadataRequest) -> (ControlStamp, 
         id: topic.topic_id,
         partitions: topic.partition_states.into_iter().map(partition).collect(),
     };
+
     let endpoint = |endpoint: UpdateMetadataEndpoint| {
         let port = u16::try_from(endpoint.port).ok()?;
         Some(BrokerEndpoint { listener: endpoint.listener, host: endpoint.host, port })
@@ -218,6 +228,7 @@ pub(crate) fn metadata_update(request: UpdateMetadataRequest) -> (ControlStamp, 
         rack: broker.rack,
         endpoints: broker.endpoints.into_iter().filter_map(endpoint).collect(),
     };
+
     let update = MetadataUpdate {
         controller_id: request.controller_id,
         controller_epoch: request.controller_epoch,

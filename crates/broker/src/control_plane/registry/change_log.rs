@@ -43,6 +43,7 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
     fn changed<T: PartialEq + Clone>(old: &T, new: &T) -> Option<T> {
         (old != new).then(|| new.clone())
     }
+
     let before = &old.cluster;
     let after = &new.cluster;
     let counters = [
@@ -53,12 +54,14 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
         changed(&before.broker_epochs, &after.broker_epochs).map(ClusterChange::BrokerEpochs),
     ];
     let mut changes: Vec<_> = counters.into_iter().flatten().collect();
+
     for (name, state) in changed_entries(&before.topics, &after.topics) {
         changes.push(topic_change(name.clone(), before.topics.get(name), state));
     }
     for (name, state) in changed_entries(&before.deleting, &after.deleting) {
         changes.push(ClusterChange::DeletingTopic { name: name.clone(), state: state.cloned() });
     }
+
     for resource in new.settings.changed_since(&old.settings) {
         for (name, value) in changed_entries(old.settings.of(resource), new.settings.of(resource)) {
             let resource = resource.clone();
@@ -67,6 +70,7 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
             changes.push(ClusterChange::Setting { resource, name, value });
         }
     }
+
     changes
 }
 
@@ -78,8 +82,9 @@ fn topic_change(
     new: Option<&Arc<TopicState>>,
 ) -> ClusterChange {
     if let (Some(old), Some(new)) = (old, new)
-        && (old.id, &old.configs, old.partitions.len())
-            == (new.id, &new.configs, new.partitions.len())
+        && old.id == new.id
+        && old.configs == new.configs
+        && old.partitions.len() == new.partitions.len()
     {
         let pairs = old.partitions.iter().zip(&new.partitions).enumerate();
         let states = pairs
@@ -87,6 +92,7 @@ fn topic_change(
             .map(|(number, (_, new))| (number, new.clone()));
         return ClusterChange::Partitions { topic: name, states: states.collect() };
     }
+
     ClusterChange::Topic { name, state: new.cloned() }
 }
 
@@ -108,32 +114,31 @@ pub(super) fn replay(state: &mut RegistryState, log: &[u8]) -> Result<ChangeLogE
     let mut lines = log.split_inclusive(|byte| *byte == b'\n').zip(1_usize..).peekable();
     while let Some((line, number)) = lines.next() {
         let Some(json) = checked_json(line) else {
-            return if lines.peek().is_none() {
-                Ok(ChangeLogEnd::Interrupted)
-            } else {
-                Err(number)
-            };
+            let is_last_line = lines.peek().is_none();
+            return if is_last_line { Ok(ChangeLogEnd::Interrupted) } else { Err(number) };
         };
+
         let entry: ChangeLogEntry = serde_json::from_str(json).map_err(|_| number)?;
         match entry.version.saturating_sub(state.version) {
+            // The snapshot already has this change, so the log was not truncated after it.
             0 => end = ChangeLogEnd::Interrupted,
             1 => {
                 state.version = entry.version;
-                entry
-                    .changes
-                    .into_iter()
-                    .try_for_each(|change| apply(state, change))
-                    .ok_or(number)?;
+                for change in entry.changes {
+                    apply(state, change).ok_or(number)?;
+                }
             }
             _ => return Err(number),
         }
     }
+
     Ok(end)
 }
 
 fn checked_json(line: &[u8]) -> Option<&str> {
     let (crc, json) = str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
-    (u32::from_str_radix(crc, 16) == Ok(crc32c::crc32c(json.as_bytes()))).then_some(json)
+    let is_intact = u32::from_str_radix(crc, 16) == Ok(crc32c::crc32c(json.as_bytes()));
+    is_intact.then_some(json)
 }
 
 /// Returns `None` if the change is for an unknown partition.
@@ -143,6 +148,7 @@ fn apply(registry: &mut RegistryState, change: ClusterChange) -> Option<()> {
         Some(state) => drop(topics.insert(name, state)),
         None => drop(topics.remove(&name)),
     };
+
     match change {
         ClusterChange::NextBrokerEpoch(epoch) => registry.next_broker_epoch = epoch,
         ClusterChange::NextProducerId(id) => registry.next_producer_id = id,

@@ -86,10 +86,13 @@ impl ClusterRegistry {
         let is_valid = |id: &str| {
             (1..=255).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
         };
-        if !cluster_id.is_none_or(is_valid) {
+        if let Some(id) = cluster_id
+            && !is_valid(id)
+        {
             let reason = "invalid cluster id: use 1 to 255 ASCII characters without spaces";
             return Err(BrokerError::InvalidConfig(reason.to_owned()));
         }
+
         let state = match store.load()? {
             Some(state) => state,
             None => {
@@ -102,7 +105,10 @@ impl ClusterRegistry {
                 state
             }
         };
-        if let Some(wanted) = cluster_id.filter(|wanted| *wanted != state.cluster.cluster_id) {
+
+        if let Some(wanted) = cluster_id
+            && wanted != state.cluster.cluster_id
+        {
             let found = &state.cluster.cluster_id;
             let reason = format!(
                 "the cluster id is {wanted}, but the data directory belongs to {found}: use \
@@ -110,6 +116,7 @@ impl ClusterRegistry {
             );
             return Err(BrokerError::InvalidConfig(reason));
         }
+
         let session_timeout = config.session_timeout;
         let configs = SharedConfigs::default();
         configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
@@ -143,10 +150,9 @@ impl ClusterRegistry {
         for (name, topic) in changed_entries(&before.topics, &after.topics) {
             let Some(topic) = topic else { continue };
             for (number, new) in (0..).zip(&topic.partitions) {
-                if before
-                    .partition(name, number)
-                    .is_none_or(|old| old.leader_epoch != new.leader_epoch)
-                {
+                let old = before.partition(name, number);
+                let has_new_epoch = old.is_none_or(|old| old.leader_epoch != new.leader_epoch);
+                if has_new_epoch {
                     let partition = JournalPartition { topic: topic.id, number };
                     journal.record_leader(partition, new.leader, is_internal_topic(name));
                 }
@@ -280,6 +286,7 @@ impl ClusterRegistry {
                 |resource: &SettingResource| matches!(resource, SettingResource::Broker(_));
             Ok((response, engine.state().settings.changed_since(&before).any(is_broker)))
         })?;
+
         if affects_brokers {
             let listeners = self.config_listeners.lock().clone();
             listeners.values().for_each(|listener| listener(None));
@@ -308,16 +315,16 @@ impl ClusterRegistry {
     pub(crate) fn write(&self, next: Arc<ClusterState>) -> Result<(), ClusterRegistryError> {
         let before = self.cluster_state();
         self.transaction(|engine| engine.write(next))?;
+
         let after = self.cluster_state();
         self.record_leaders(&before, &after);
+
         // Call the listeners without holding a lock, because they wait for the locks of logs.
         let listeners = self.config_listeners.lock().clone();
         for (name, topic) in changed_entries(&before.topics, &after.topics) {
-            if before
-                .topics
-                .get(name)
-                .zip(topic)
-                .is_some_and(|(old, new)| old.configs != new.configs)
+            if let Some(old) = before.topics.get(name)
+                && let Some(new) = topic
+                && old.configs != new.configs
             {
                 listeners.values().for_each(|listener| listener(Some(name)));
             }
@@ -332,6 +339,8 @@ impl ClusterRegistry {
         let mut engine = self.engine.lock();
         let before = engine.clone();
         let response = work(&mut engine);
+
+        // Commit even if the work has failed: a rejected heartbeat may have ended expired sessions.
         self.commit(&mut engine, before)?;
         Ok(response?)
     }
@@ -346,13 +355,17 @@ impl ClusterRegistry {
         if engine.take_needs_persist() {
             let state = engine.state();
             if let Err(error) = self.store.lock().save(state) {
-                tracing::error!(%error, "cannot save the state of the registry: the change is rejected");
+                tracing::error!(
+                    %error,
+                    "cannot save the state of the registry: the change is rejected"
+                );
                 *engine = before;
                 return Err(error.into());
             }
             // Set the state first, because watchers of the view read it.
             self.configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
         }
+
         let view = engine.view();
         self.view.send_if_modified(|current| {
             let has_changed = *current != view;

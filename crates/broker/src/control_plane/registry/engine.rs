@@ -192,12 +192,14 @@ impl RegistryEngine {
     ) -> Registration {
         let id = info.id;
         self.end_session(id);
+
         let epoch = self.next_broker_epoch;
         self.next_broker_epoch += 1;
         if self.next_broker_epoch > self.state.next_broker_epoch {
             self.state.next_broker_epoch = epoch + BROKER_EPOCH_BLOCK;
             self.needs_persist = true;
         }
+
         let broker = RegisteredBroker::new(epoch, info, intact_logs);
         let expires_at = now.saturating_add(self.config.session_timeout);
         self.sessions.insert(id, Session { broker, expires_at });
@@ -270,9 +272,9 @@ impl RegistryEngine {
 
     /// Ends the sessions that have timed out.
     pub(crate) fn expire_sessions(&mut self, now: Duration) {
-        let due = |session: &&i32| self.sessions[*session].expires_at <= now;
-        let due: Vec<i32> = self.sessions.keys().filter(due).copied().collect();
-        for broker in due {
+        let is_expired = |broker: &&i32| self.sessions[*broker].expires_at <= now;
+        let expired: Vec<i32> = self.sessions.keys().filter(is_expired).copied().collect();
+        for broker in expired {
             self.end_session(broker);
         }
     }
@@ -297,6 +299,7 @@ impl RegistryEngine {
         if let Some(controller) = self.controller {
             return Err(RegistryError::ControllerExists(controller));
         }
+
         let cluster = Arc::make_mut(&mut self.state.cluster);
         cluster.controller_epoch += 1;
         let controller = ControllerInfo { id: broker, epoch: cluster.controller_epoch };
@@ -325,6 +328,7 @@ impl RegistryEngine {
                 current,
             });
         }
+
         self.needs_persist |= self.state.cluster != next;
         self.state.cluster = next;
         Ok(())

@@ -1,4 +1,5 @@
-//! [`RegistryStore`]: saves the state of the registry as a snapshot in JSON, a copy of it, and a log of the later changes.
+//! [`RegistryStore`]: saves the state of the registry as a snapshot in JSON, a copy of it, and a
+//! log of the later changes.
 //!
 //! A change costs one append and one sync. A new snapshot replaces the log when the log has
 //! outgrown the old one, and when the end of the log may be damaged.
@@ -109,6 +110,7 @@ impl RegistryStore {
         if format == VERSION_WITHOUT_LOG {
             return Ok(Some(state));
         }
+
         let log =
             self.read(&self.log)?.ok_or_else(|| self.corrupt(&self.log, "the file is missing"))?;
         let end = change_log::replay(&mut state, &log).map_err(|line| {
@@ -117,6 +119,9 @@ impl RegistryStore {
                 &format!("line {line} is damaged, or an earlier change is missing"),
             )
         })?;
+
+        // After damage or an interrupted write, the next change is saved as a snapshot, which
+        // repairs the files.
         let tail = ChangeLogTail {
             state: state.clone(),
             log_bytes: log.len(),
@@ -135,9 +140,11 @@ impl RegistryStore {
                 return Err(BrokerError::CorruptState { path: self.path.clone(), reason });
             }
         };
+
         let Some(Ok(parsed)) = self.read(&self.copy)?.as_deref().map(parse) else {
             return Err(self.corrupt(&self.path, &error.to_string()));
         };
+
         let path = self.path.display();
         let copy = self.copy.display();
         tracing::warn!(%path, %error, "the file is corrupt: using its copy {copy}");
@@ -188,6 +195,7 @@ impl RegistryStore {
                 })
             }
         };
+
         if let Err(error) = self.reserve.allocate() {
             tracing::debug!(%error, "there is not enough disk space for the reserve");
         }
@@ -205,6 +213,7 @@ impl RegistryStore {
             self.truncate_log(tail.log_bytes as u64);
             return Err(error);
         }
+
         Ok(ChangeLogTail { state: state.clone(), log_bytes: tail.log_bytes + line.len(), ..*tail })
     }
 
@@ -218,11 +227,13 @@ impl RegistryStore {
             state: &state.cluster,
             settings: &state.settings,
         })?;
+
         // Create the log before the snapshot, so that a snapshot without a log always indicates
         // data loss. Writing the snapshot syncs the directory for both.
         if !self.fs.exists(&self.log) {
             self.fs.open(&self.log, OpenMode::CreatePrivate)?;
         }
+
         write_copies_atomically(
             &*self.fs,
             &[&self.path, &self.copy],
@@ -239,6 +250,7 @@ impl RegistryStore {
             log.truncate(length)?;
             log.sync_data()
         });
+
         let path = self.log.display();
         truncated
             .inspect_err(|error| tracing::warn!(%path, %error, "cannot truncate the change log"))
