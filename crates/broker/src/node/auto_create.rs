@@ -31,10 +31,14 @@ pub(super) async fn create_with(
     if broker.controller.is_active() {
         return names.into_iter().zip(create_on_this_broker(broker, topics).await).collect();
     }
+
     match create_on_controller(broker, topics).await {
         Ok(responses) => responses,
         Err(error) => {
-            tracing::warn!(%error, "cannot send CreateTopics to the controller: the client tries again");
+            tracing::warn!(
+                %error,
+                "cannot send CreateTopics to the controller: the client tries again"
+            );
             // A retriable error: there may be a controller when the client tries again.
             names.into_iter().map(|name| (name, ErrorCode::LEADER_NOT_AVAILABLE)).collect()
         }
@@ -53,6 +57,7 @@ async fn create_on_this_broker(
         assignments: Vec::new(),
         configs: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
     });
+
     let results = broker.controller.create_topics(wanted.collect(), false, TIMEOUT).await;
     let code = |result: Result<_, crate::control_plane::controller::ControllerError>| {
         result.map_or_else(|error| error.code, |_created| ErrorCode::NONE)
@@ -78,6 +83,7 @@ async fn create_on_controller(
 pub(crate) fn internal_replication_factor(broker: &BrokerContext, configured: i16) -> i16 {
     let registered = i16::try_from(broker.registry.cluster_state().registered_brokers().count())
         .unwrap_or(i16::MAX);
+
     // With fewer replicas than min.insync.replicas, commits would have too few copies. The creation
     // then waits for more brokers.
     let min_insync_replicas = broker
@@ -95,6 +101,7 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         replication_factor: -1,
         ..Default::default()
     };
+
     let config = &broker.config;
     let transactions = &broker.config.transactions;
     let shares = &broker.shares.config.state_topic;
@@ -114,6 +121,7 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         }
         _ => return topic,
     };
+
     topic.num_partitions = partitions;
     topic.replication_factor = internal_replication_factor(broker, replicas);
     let mut set = |name: &str, value: &dyn ToString| {
@@ -121,6 +129,7 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
             .configs
             .push(CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) });
     };
+
     let min_isr = if name == SHARE_STATE_TOPIC {
         // This topic cannot be compacted, because an update does not replace the one before it. The
         // share coordinator deletes old records itself.
@@ -132,6 +141,7 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         set("cleanup.policy", &"compact");
         transactions.state_log_min_isr
     };
+
     // Raise a value that is too small. Kafka accepts such a value at startup, and then fails to
     // create the topic.
     set("segment.bytes", &segment_bytes.max(1 << 20));
@@ -139,5 +149,6 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         set("min.insync.replicas", &min_isr.min(topic.replication_factor));
         set("unclean.leader.election.enable", &false);
     }
+
     topic
 }

@@ -1,4 +1,5 @@
-//! [`Background`]: the periodic tasks of a broker: retention, compaction, checkpoints, replication, group timeouts, and flushes.
+//! [`Background`]: the periodic tasks of a broker: retention, compaction, checkpoints, replication,
+//! group timeouts, and flushes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,64 +24,53 @@ pub(crate) struct Background {
 
 impl Background {
     pub(crate) fn start(broker: &Arc<BrokerContext>) -> Self {
+        let config = &broker.config;
+        let spawn_every = |period: Duration, work: fn(&BrokerContext)| {
+            broker.gate.spawn(every(period, Arc::clone(broker), work))
+        };
+
         let mut tasks = vec![
-            broker.gate.spawn(every(broker.config.retention_check_interval, broker.clone(), |broker| {
+            spawn_every(config.retention_check_interval, |broker| {
                 broker.replica_manager.delete_old_segments();
-            })),
-            broker.gate.spawn(every(
-                broker.config.producer_id_expiration_check_interval,
-                broker.clone(),
-                |broker| {
-                    broker.replica_manager.remove_expired_producers();
-                },
-            )),
-            broker.gate.spawn(clean_logs(broker.clone())),
-            broker.gate.spawn(every(
-                broker.config.flush_offset_checkpoint_interval,
-                broker.clone(),
-                |broker| {
-                    // Do nothing while the directory is offline. The logs of a failed directory are
-                    // recovered from the last checkpoint.
-                    if broker.replica_manager.is_offline() {
-                        return;
-                    }
-                    if let Err(error) = broker.replica_manager.logs().checkpoint() {
-                        tracing::warn!(%error, "cannot write the checkpoints: a recovery will take longer");
-                    }
-                },
-            )),
-            broker.gate.spawn(every(
-                broker.config.high_watermark_checkpoint_interval,
-                broker.clone(),
-                |broker| {
-                    broker.replica_manager.checkpoint_high_watermarks();
-                },
-            )),
-            broker.gate.spawn(every(broker.config.replica_lag_time_max / 2, broker.clone(), |broker| {
+            }),
+            spawn_every(config.producer_id_expiration_check_interval, |broker| {
+                broker.replica_manager.remove_expired_producers();
+            }),
+            broker.gate.spawn(clean_logs(Arc::clone(broker))),
+            spawn_every(config.flush_offset_checkpoint_interval, write_checkpoints),
+            spawn_every(config.high_watermark_checkpoint_interval, |broker| {
+                broker.replica_manager.checkpoint_high_watermarks();
+            }),
+            spawn_every(config.replica_lag_time_max / 2, |broker| {
                 broker.replica_manager.shrink_isrs();
-            })),
+            }),
+            broker.gate.spawn(LogDirFailureHandler::new(Arc::clone(broker)).run()),
         ];
-        tasks.push(broker.gate.spawn(LogDirFailureHandler::new(broker.clone()).run()));
+
         let groups = broker.clone();
         tasks.push(broker.gate.spawn(async move { groups.groups.runtime().run().await }));
+
         let coordinator = Arc::clone(broker);
         tasks
             .push(broker.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
         tasks.push(broker.gate.spawn(transactions::send_markers(Arc::clone(broker))));
         tasks.push(broker.gate.spawn(transactions::report_hanging(Arc::clone(broker))));
+
         let shares = Arc::clone(broker);
         tasks.push(broker.gate.spawn(async move { shares.share_coordinator.run().await }));
         tasks.push(broker.gate.spawn(share_groups::prune_state_topic(Arc::clone(broker))));
+
         if broker.config.auto_leader_rebalance {
             tasks.push(broker.gate.spawn(broker.controller.clone().run_timeouts()));
         }
         if let FsyncPolicy::Interval(wait) = broker.config.fsync {
-            tasks.push(broker.gate.spawn(every(wait, broker.clone(), |broker| {
+            tasks.push(spawn_every(wait, |broker| {
                 if let Err(error) = broker.replica_manager.logs().flush_due(broker.clock.now_ms()) {
                     tracing::error!(%error, "cannot sync a log");
                 }
-            })));
+            }));
         }
+
         let _replication = Replication::start(ReplicationDeps {
             replica_manager: broker.replica_manager.clone(),
             metadata_cache: broker.metadata_cache.clone(),
@@ -101,21 +91,31 @@ impl Drop for Background {
     }
 }
 
+fn write_checkpoints(broker: &BrokerContext) {
+    // Do nothing while the directory is offline. The logs of a failed directory are recovered from
+    // the last checkpoint.
+    if broker.replica_manager.is_offline() {
+        return;
+    }
+
+    if let Err(error) = broker.replica_manager.logs().checkpoint() {
+        tracing::warn!(%error, "cannot write the checkpoints: a recovery will take longer");
+    }
+}
+
 /// Compacts the logs periodically. A change of `log.cleaner.backoff.ms` takes effect with the next
 /// pause.
 async fn clean_logs(broker: Arc<BrokerContext>) {
     if !broker.config.log_cleaner_enable {
         return;
     }
+
     loop {
         let dynamic =
             broker.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
-        sleep(
-            dynamic
-                .unwrap_or(broker.config.log_cleaner_backoff)
-                .clamp(Duration::from_millis(1), MAX_TIMEOUT),
-        )
-        .await;
+        let backoff = dynamic.unwrap_or(broker.config.log_cleaner_backoff);
+        sleep(backoff.clamp(Duration::from_millis(1), MAX_TIMEOUT)).await;
+
         let broker = Arc::clone(&broker);
         if blocking(move || broker.replica_manager.clean_logs()).await.is_err() {
             return;
@@ -127,8 +127,10 @@ async fn clean_logs(broker: Arc<BrokerContext>) {
 async fn every(period: Duration, broker: Arc<BrokerContext>, work: fn(&BrokerContext)) {
     let mut ticks = interval(period.clamp(Duration::from_millis(1), MAX_TIMEOUT));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     // The first tick completes at once. Skip it, so that the first run is after one period.
     ticks.tick().await;
+
     loop {
         ticks.tick().await;
         let broker = broker.clone();

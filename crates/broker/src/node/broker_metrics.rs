@@ -19,20 +19,31 @@ use crate::tasks::blocking;
 /// replicated. The other metrics must not wait for that.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The types of groups, each with its metric and its states.
-const GROUP_TYPES: [(&str, &str, [&str; 4]); 2] = [
-    (
-        "classic",
-        "classic-group-count",
-        ["Empty", "PreparingRebalance", "CompletingRebalance", "Stable"],
-    ),
-    ("consumer", "consumer-group-count", ["Empty", "Assigning", "Reconciling", "Stable"]),
+/// A type of group, with the metric that counts its groups by state.
+struct GroupTypeMetric {
+    protocol: &'static str,
+    name: &'static str,
+    states: [&'static str; 4],
+}
+
+const GROUP_TYPES: [GroupTypeMetric; 2] = [
+    GroupTypeMetric {
+        protocol: "classic",
+        name: "classic-group-count",
+        states: ["Empty", "PreparingRebalance", "CompletingRebalance", "Stable"],
+    },
+    GroupTypeMetric {
+        protocol: "consumer",
+        name: "consumer-group-count",
+        states: ["Empty", "Assigning", "Reconciling", "Stable"],
+    },
 ];
 
 impl BrokerContext {
     /// Adds all metrics except those of the sockets.
     pub(crate) async fn add_metrics(self: Arc<Self>, mut metrics: Metrics) -> Metrics {
         self.write_groups(&mut MetricsWriter::new(&mut metrics, self.config.node_id)).await;
+
         let write = move || {
             let out = &mut MetricsWriter::new(&mut metrics, self.config.node_id);
             let metadata = self.metadata_cache.load();
@@ -49,8 +60,9 @@ impl BrokerContext {
 
     async fn write_groups(&self, out: &mut MetricsWriter<'_>) {
         let Ok(Ok(groups)) = timeout(GROUPS_TIMEOUT, self.groups.list()).await else { return };
+
         let mut out = out.group("kafka.server:type=group-coordinator-metrics");
-        for (protocol, name, states) in GROUP_TYPES {
+        for GroupTypeMetric { protocol, name, states } in GROUP_TYPES {
             let of_type = || groups.iter().filter(|group| group.group_type == protocol);
             out.label("protocol", protocol).gauge(
                 "group-count",
@@ -67,23 +79,23 @@ impl BrokerContext {
     fn write_replicas(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
         let id = self.config.node_id;
         let configs = self.configs.load();
+
         let mut by_min_isr = BTreeMap::new();
         for topic in metadata.topics() {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
             for partition in topic.partitions().iter().filter(|partition| partition.leader == id) {
-                *by_min_isr
-                    .entry(
-                        partition.isr.len().cmp(&effective_min_isr(min_isr, &partition.replicas)),
-                    )
-                    .or_insert(0) += 1;
+                let required = effective_min_isr(min_isr, &partition.replicas);
+                *by_min_isr.entry(partition.isr.len().cmp(&required)).or_insert(0) += 1;
             }
         }
         let with_isr = |order| by_min_isr.get(&order).copied().unwrap_or(0);
+
         let replicas = count(metadata, |partition| partition.replicas.contains(&id));
         let lagging = count(metadata, |partition| {
             partition.leader == id && partition.isr.len() < partition.replicas.len()
         });
         let offline = if self.replica_manager.is_offline() { replicas } else { 0 };
+
         out.group("kafka.server:type=ReplicaManager")
             .gauge("PartitionCount", replicas, "Replicas on this broker.")
             .gauge(
@@ -115,12 +127,14 @@ impl BrokerContext {
         let view = self.registry.watch().borrow().clone();
         let is_controller =
             view.controller.is_some_and(|controller| controller.id == self.config.node_id);
+
         let mut out = out.group("kafka.controller:type=KafkaController");
         out.gauge(
             "ActiveControllerCount",
             is_controller,
             "1 on the controller, 0 on the other brokers.",
         );
+
         if is_controller {
             let moved =
                 count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
@@ -131,6 +145,7 @@ impl BrokerContext {
             let offline = count(metadata, |partition| {
                 partition.leader == NO_LEADER || has_failed_disk(partition.leader)
             });
+
             out.gauge("ActiveBrokerCount", metadata.brokers().count(), "Live brokers.")
                 .gauge("GlobalTopicCount", metadata.topics().count(), "Topics of the cluster.")
                 .gauge(
@@ -154,6 +169,7 @@ impl BrokerContext {
             is_offline,
             "1 if the disk has failed.",
         );
+
         let mut out = out.group("kafka.log:type=Log");
         for partition in self.replica_manager.partitions() {
             let name = partition.name();

@@ -157,6 +157,7 @@ impl BrokerContext {
             controller.and_then(endpoint_of)
         };
         let (id, endpoint) = found.ok_or_else(|| io::Error::other("no controller is known"))?;
+
         let exchange = async {
             let mut connection = self.connector.connect(id, &endpoint.host, endpoint.port).await?;
             connection.call(version, request).await

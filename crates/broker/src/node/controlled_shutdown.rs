@@ -30,12 +30,16 @@ pub(crate) async fn start_controlled_shutdown(broker: &BrokerContext) {
             );
             return;
         }
-        let asked = tokio::select! {
+
+        let outcome = tokio::select! {
             biased;
-            response = timeout(REQUEST_TIMEOUT, ask(broker)) => response,
-            () = wait_for_new_controller(broker) => Ok(Err(io::Error::other("another controller was elected"))),
+            response = timeout(REQUEST_TIMEOUT, send_request(broker)) => response,
+            () = wait_for_new_controller(broker) => {
+                Ok(Err(io::Error::other("another controller was elected")))
+            }
         };
-        let reason = match asked {
+
+        let reason = match outcome {
             Ok(Ok(response)) if !response.error_code.is_ok() => response.error_code.to_string(),
             Ok(Ok(response)) if response.remaining_partitions.is_empty() => return,
             Ok(Ok(response)) => {
@@ -55,14 +59,14 @@ pub(crate) async fn start_controlled_shutdown(broker: &BrokerContext) {
 
 /// Waits until this broker knows of a new controller, because a dead one does not respond.
 pub(crate) async fn wait_for_new_controller(broker: &BrokerContext) {
-    let known = || broker.metadata_cache.load().controller_id();
-    let asked = known();
-    while known() == asked {
+    let controller_id = || broker.metadata_cache.load().controller_id();
+    let previous = controller_id();
+    while controller_id() == previous {
         sleep(RETRY_BACKOFF).await;
     }
 }
 
-async fn ask(broker: &BrokerContext) -> io::Result<ControlledShutdownResponse> {
+async fn send_request(broker: &BrokerContext) -> io::Result<ControlledShutdownResponse> {
     let request = ControlledShutdownRequest {
         broker_id: broker.config.node_id,
         broker_epoch: broker.control_requests.broker_epoch(),

@@ -1,9 +1,11 @@
-//! [`DataDir`]: the data directory of a broker. It is locked while the broker runs, and tells other processes the broker's address.
+//! [`DataDir`]: the data directory of a broker. It is locked while the broker runs, and tells other
+//! processes the broker's address.
 //!
 //! ```text
 //! .lock             locked by the operating system while a broker runs
 //! milena.json       the broker's address; written when it is ready, removed when it stops
-//! controller.json   the cluster state of a single broker, see `registry::store`; controller.json.copy is a copy
+//! controller.json   the cluster state of a single broker, see `registry::store`
+//!                   (controller.json.copy is a copy of it)
 //! controller.log    the changes since controller.json was written
 //! retention.json    the settings that decide which data is kept, see `remembered_settings`
 //! logs/             one directory TOPIC-PARTITION for each log, in Kafka's format
@@ -76,6 +78,7 @@ impl DataDirState {
         if !lock.exists() {
             return Ok(Self::Free);
         }
+
         match fs.lock(&lock) {
             Ok(_released_at_once) => Ok(Self::Free),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -91,7 +94,10 @@ impl DataDirState {
     /// Whether `dir` is missing, or no broker has used it. False if it cannot be read, so that the
     /// start of a broker reports the cause.
     pub fn is_unused(dir: &Path) -> bool {
-        std::fs::read_dir(dir).map_or(!dir.exists(), |_| !has_mark(&RealFileSystem, dir))
+        match std::fs::read_dir(dir) {
+            Ok(_) => !has_mark(&RealFileSystem, dir),
+            Err(_) => !dir.exists(),
+        }
     }
 }
 
@@ -107,11 +113,16 @@ pub(crate) fn reject_foreign_files(
     more_entries: &[&str],
 ) -> Result<(), BrokerError> {
     // Kafka's log directory has a lock file, too.
-    let of_kafka = Some(dir.join("meta.properties")).filter(|path| fs.exists(path));
+    let kafka_file = dir.join("meta.properties");
+    if fs.exists(&kafka_file) {
+        return Err(BrokerError::ForeignFile(kafka_file));
+    }
+
     let mut entries = OWN_ENTRIES.iter().chain(more_entries).map(|name| dir.join(name));
-    let foreign =
-        of_kafka.or_else(|| entries.find(|path| fs.exists(path)).filter(|_| !has_mark(fs, dir)));
-    foreign.map_or(Ok(()), |path| Err(BrokerError::ForeignFile(path)))
+    match entries.find(|path| fs.exists(path)) {
+        Some(path) if !has_mark(fs, dir) => Err(BrokerError::ForeignFile(path)),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the broker that is running on `dir`, if there is one.
@@ -138,13 +149,19 @@ impl DataDir {
             io::ErrorKind::AlreadyExists => BrokerError::NotADirectory(path.to_owned()),
             _ => BrokerError::io(path)(error),
         })?;
+
         // `fs` may be in memory.
         if !was_on_disk
             && path.exists()
             && let Err(error) = make_private(path)
         {
-            tracing::warn!(dir = %path.display(), %error, "cannot make the new data directory private");
+            tracing::warn!(
+                dir = %path.display(),
+                %error,
+                "cannot make the new data directory private"
+            );
         }
+
         let take = |lock_path: PathBuf| {
             fs.lock(&lock_path).map_err(|error| match error.kind() {
                 io::ErrorKind::WouldBlock => BrokerError::DataDirInUse {
@@ -160,12 +177,14 @@ impl DataDir {
             })
         };
         let lock = take(path.join(LOCK_FILE))?;
+
         // If a broker of this process was dropped, its logs stay locked until the last write in
         // progress is done.
         let logs = path.join(LOGS);
         if fs.exists(&logs) {
             drop(take(logs.join(milena_storage::LOCK_FILE))?);
         }
+
         let dir = Self { fs: fs.clone(), path: path.to_owned(), _lock: lock };
         // Remove the address file that a killed broker may have left.
         dir.remove_announcement()?;

@@ -47,17 +47,21 @@ impl LogDirFailureHandler {
                 failure,
                 "the log directory has failed: all partitions of this broker are offline"
             );
+
             if online_since.elapsed() >= PAUSE_RESET_AFTER {
                 self.pause = FIRST_PAUSE;
             }
+
             let mut state = OfflineDirState::Failed;
             while state != OfflineDirState::BackOnline {
                 let broker = self.broker.clone();
                 if blocking(move || go_offline(&broker)).await.is_err() {
                     return;
                 }
+
                 sleep(self.pause).await;
                 self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+
                 let broker = self.broker.clone();
                 let Ok(next) = blocking(move || try_to_bring_back(&broker, state)).await else {
                     return;
@@ -70,6 +74,7 @@ impl LogDirFailureHandler {
                 }
                 state = next;
             }
+
             online_since = Instant::now();
             tracing::info!(dir, "the log directory is recovered: the broker is online again");
         }
@@ -92,14 +97,19 @@ enum OfflineDirState {
 /// because the broker may have a new epoch, or the registry may have been unreachable.
 fn go_offline(broker: &BrokerContext) {
     broker.replica_manager.go_offline();
+
     if broker.faults.host.is_unreachable() {
         return;
     }
+
     let reported = broker
         .registry
         .log_dir_failed(broker.config.node_id, broker.control_requests.broker_epoch());
     if let Err(error) = reported {
-        tracing::debug!(%error, "cannot report the failed log directory to the registry: trying again");
+        tracing::debug!(
+            %error,
+            "cannot report the failed log directory to the registry: trying again"
+        );
     }
 }
 
@@ -109,26 +119,32 @@ fn try_to_bring_back(broker: &BrokerContext, state: OfflineDirState) -> OfflineD
     if broker.faults.host.is_unreachable() {
         return state;
     }
+
     let is_recovered = state == OfflineDirState::Full
         && broker.replica_manager.logs().failures().failure().is_none();
     if !is_recovered && !recover(broker) {
         return OfflineDirState::Failed;
     }
+
     if let Err(error) = broker.disk_reserve.allocate() {
         tracing::debug!(%error, "the disk is still full");
         broker.replica_manager.delete_old_segments_offline();
         return OfflineDirState::Full;
     }
+
     if let Err(error) = broker.control_requests.register_recovered(broker.info.clone()) {
         tracing::error!(%error, "cannot register");
         return OfflineDirState::Failed;
     }
+
+    // A single broker has no task that watches the registry, so it must elect itself here.
     if broker.controller.is_alone() {
         broker.controller.check_registry(broker.control_requests.broker_epoch());
         if !broker.controller.is_active() {
             return OfflineDirState::Failed;
         }
     }
+
     OfflineDirState::BackOnline
 }
 
@@ -141,6 +157,7 @@ fn recover(broker: &BrokerContext) -> bool {
         tracing::debug!(%error, "the log directory does not work yet");
         return false;
     }
+
     if let Err(error) = manager.recover_logs(&broker.registry.cluster_state()) {
         tracing::error!(%error, "cannot recover the log directory: trying again");
         return false;

@@ -76,9 +76,14 @@ impl RegistrySession {
         loop {
             let session = self.clone();
             tokio::select! {
-                changed = wait_for_change(&mut view, &session.broker.faults.host) => if changed.is_err() { return },
+                changed = wait_for_change(&mut view, &session.broker.faults.host) => {
+                    if changed.is_err() {
+                        return;
+                    }
+                }
                 () = no_controller.notified() => {}
             }
+
             let view = view.borrow_and_update().clone();
             if blocking(move || session.apply_registry_view(&view)).await.is_err() {
                 return;
@@ -89,6 +94,7 @@ impl RegistrySession {
     async fn keep_session(&self, period: Duration, no_controller: &Notify) {
         let mut heartbeats = interval(period.clamp(Duration::from_millis(1), MAX_TIMEOUT));
         heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             heartbeats.tick().await;
             let session = self.clone();
@@ -113,6 +119,7 @@ impl RegistrySession {
         if self.broker.faults.host.is_unreachable() {
             return HeartbeatOutcome::Done;
         }
+
         let BrokerContext { registry, control_requests, config, .. } = &*self.broker;
         if registry.heartbeat(config.node_id, control_requests.broker_epoch()).is_ok() {
             let has_controller = registry.watch().borrow().controller.is_some();
@@ -122,6 +129,7 @@ impl RegistrySession {
                 HeartbeatOutcome::NoController
             };
         }
+
         tracing::warn!(broker = config.node_id, "the session timed out: registering again");
         if let Err(error) = control_requests.register_again(self.info.clone()) {
             tracing::error!(%error, "cannot register");

@@ -26,9 +26,11 @@ impl BrokerContext {
         saved.retain(|name, _| {
             listener_of(name).is_some_and(|listener| listeners.contains_key(&listener))
         });
+
         for name in saved.keys().filter_map(|name| listener_of(name)).collect::<BTreeSet<_>>() {
             listeners[&name].store(open_listener(&self.config.with_dynamic(&saved)?, &name)?);
         }
+
         *self.listener_security.lock() = listeners;
         Ok(())
     }
@@ -52,6 +54,7 @@ impl BrokerContext {
                 "The settings of a listener belong to one broker: name its id.",
             );
         }
+
         // Files are read before the registry is locked, because heartbeats wait for that lock.
         let next =
             self.edit_settings(&mut self.configs.load().settings.clone(), broker, changes)?;
@@ -59,6 +62,7 @@ impl BrokerContext {
         for (name, security) in listeners.iter().filter(|(name, _)| named.contains(*name)) {
             opened.push((security, open_listener(&next, name).map_err(invalid_request)?));
         }
+
         if !validate_only {
             let saved = self
                 .registry
@@ -66,7 +70,9 @@ impl BrokerContext {
             saved.or_else(|error| {
                 refuse(ErrorCode::KAFKA_STORAGE_ERROR, format!("Cannot save the settings: {error}"))
             })??;
-            opened.into_iter().for_each(|(security, next)| security.store(next));
+            for (security, next) in opened {
+                security.store(next);
+            }
         }
         Ok(())
     }
@@ -83,6 +89,7 @@ impl BrokerContext {
         let effective = |settings: &DynamicSettings| {
             self.config.with_dynamic(&settings.of_broker(self.config.node_id))
         };
+
         let values = apply_config_changes(
             settings.of(&resource).clone(),
             changes.to_vec(),
@@ -91,6 +98,7 @@ impl BrokerContext {
                 _ => SettingScope::Broker.default_list(name),
             },
         )?;
+
         // A default must be valid even if this broker overrides it.
         self.config.with_dynamic(&values).map_err(invalid_request)?;
         let mut edited = settings.clone();
@@ -99,6 +107,7 @@ impl BrokerContext {
         if let Ok(current) = effective(settings) {
             current.check_thread_pools(&next).map_err(invalid_request)?;
         }
+
         *settings = edited;
         Ok(next)
     }
@@ -109,15 +118,13 @@ fn listener_of(setting: &str) -> Option<String> {
 }
 
 fn open_listener(config: &BrokerConfig, name: &str) -> Result<Arc<ListenerSecurity>, BrokerError> {
-    if config
-        .inter_broker_listener_name
-        .as_ref()
-        .is_some_and(|of_brokers| of_brokers.eq_ignore_ascii_case(name))
-    {
+    let inter_broker_listener = config.inter_broker_listener_name.as_ref();
+    if inter_broker_listener.is_some_and(|listener| listener.eq_ignore_ascii_case(name)) {
         return Err(BrokerError::InvalidConfig(format!(
             "listener {name} is for brokers: its settings change only with a restart"
         )));
     }
+
     ListenerSecurity::open(config, name).map(Arc::new)
 }
 

@@ -38,6 +38,7 @@ pub(crate) fn apply_remembered_settings(
 ) -> Result<(), BrokerError> {
     let fs = &**data_dir.file_system();
     let path = data_dir.path().join(FILE);
+
     let corrupt = |cause: String| BrokerError::CorruptState {
         path: path.clone(),
         reason: format!("{cause}; correct the file, or move it away and set the retention again"),
@@ -49,6 +50,7 @@ pub(crate) fn apply_remembered_settings(
         Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
         Err(error) => return Err(BrokerError::io(path)(error)),
     };
+
     let mut after = BTreeMap::new();
     for config in configs {
         // A broker that is new in the cluster gets the settings of the first one.
@@ -57,6 +59,7 @@ pub(crate) fn apply_remembered_settings(
         merge(config, &mut values, has_data).map_err(|error| corrupt(error.to_string()))?;
         after.insert(config.node_id, values);
     }
+
     if after.values().any(|values| !values.contains_key(RETENTION)) {
         tracing::warn!(
             "{0} has no record of its retention settings, so the broker does not compact, keeps \
@@ -66,9 +69,11 @@ pub(crate) fn apply_remembered_settings(
             data_dir.path().display()
         );
     }
+
     if after == before || after.values().all(BTreeMap::is_empty) {
         return Ok(());
     }
+
     let content = serde_json::to_vec_pretty(&after).map_err(|error| corrupt(error.to_string()))?;
     reserve
         .write(|| write_file_atomically(fs, &path, &content), is_disk_full)
@@ -93,17 +98,19 @@ fn merge(
         let current = config.get(name);
         if config.explicit_settings.contains(name) || current != defaults.get(name) {
             values.extend(current.map(|value| (name.to_owned(), nearest_valid(name, value))));
-        } else if let Some(value) =
-            values.get(name).filter(|value| Some(*value) != current.as_ref())
+        } else if let Some(value) = values.get(name)
+            && Some(value) != current.as_ref()
         {
             tracing::info!(node_id = config.node_id, "using {name}={value} of the data directory");
             config.set(name, value)?;
         }
     }
+
     if has_data && !values.contains_key(RETENTION) {
         let mut unknown = KEEP_ALL.iter().filter(|(name, _)| !values.contains_key(*name));
         return unknown.try_for_each(|(name, value)| config.set(name, value));
     }
+
     // The defaults are saved too, because a later version may have others.
     for name in remembered_names() {
         values.entry(name.to_owned()).or_insert_with(|| defaults.get(name).unwrap_or_default());

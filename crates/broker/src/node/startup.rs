@@ -62,38 +62,21 @@ pub(crate) fn create_context(
     let mut disk_reserve = DiskReserve::new(data_dir.file_system().clone(), data_dir.path());
     // The startup must write files, even if the disk is full.
     disk_reserve.free();
+
     let registry = match cluster {
         RegistryOwner::Shared(registry) => registry.clone(),
         RegistryOwner::Alone => {
-            reject_cluster_dir(&data_dir)?;
-            reject_orphaned_logs(&data_dir)?;
-            let has_data = data_dir.file_system().exists(&data_dir.path().join(LOGS));
-            apply_remembered_settings(
-                &data_dir,
-                &disk_reserve,
-                has_data,
-                std::slice::from_mut(&mut config),
-            )?;
-            let store = RegistryStore::new(
-                data_dir.file_system().clone(),
-                data_dir.path(),
-                SINGLE_BROKER_REGISTRY_FILE,
-            );
-            disk_reserve = store.reserve().clone();
-            let registry = ClusterRegistry::open_as(
-                store,
-                RegistryConfig::default(),
-                config.cluster_id.as_deref(),
-            )?;
-            registry.set_passwords(&config.scram_users).map_err(to_broker_error)?;
+            let registry = open_own_registry(&mut config, &data_dir, &mut disk_reserve)?;
             Arc::new(registry)
         }
     };
+
     let configs = registry.configs().for_broker(config.node_id);
     let snapshot = configs.load();
     let state = &snapshot.cluster;
     let logs = open_logs(&config, &data_dir, &configs, &clock)?;
     rename_stray_logs(&logs, state, config.node_id);
+
     let metadata_cache = Arc::new(MetadataCache::new(state.cluster_id.clone()));
     let replica_manager = ReplicaManager::new(
         config.node_id,
@@ -105,6 +88,7 @@ pub(crate) fn create_context(
     .with_lag_time_max(config.replica_lag_time_max)
     .with_disk_faults(faults.machine.disk.clone());
     let replica_manager = Arc::new(replica_manager);
+
     let intact_logs = replica_manager.find_intact_logs(state);
     let registration =
         registry.register(info.clone(), intact_logs.clone()).map_err(to_broker_error)?;
@@ -115,6 +99,7 @@ pub(crate) fn create_context(
         replica_manager.clone(),
         metadata_cache.clone(),
     ));
+
     let delivery = match cluster {
         RegistryOwner::Alone => ControlTransport::Local(control_requests.clone()),
         RegistryOwner::Shared(_) => ControlTransport::Wire(gate.clone(), connector.clone()),
@@ -126,6 +111,7 @@ pub(crate) fn create_context(
         delivery,
     );
     listen_to_configs(&registry, &replica_manager, &controller);
+
     if matches!(cluster, RegistryOwner::Alone) {
         let view = registry.watch().borrow().clone();
         controller.apply_registry_view(&view, registration.broker_epoch);
@@ -133,6 +119,7 @@ pub(crate) fn create_context(
             return Err(BrokerError::Log("cannot save the controller's state".to_owned()));
         }
     }
+
     let share = config.share.clone();
     let deps = RuntimeDeps {
         replica_manager: replica_manager.clone(),
@@ -147,6 +134,7 @@ pub(crate) fn create_context(
         }),
         write_timeout: config.groups.offsets_commit_timeout.min(MAX_TIMEOUT),
     };
+
     let (decided, receiver) = mpsc::unbounded_channel();
     let shard_config = TransactionShardConfig { broker: config.transactions.clone(), decided };
     let transactions = TransactionCoordinator::new(deps.with_config(shard_config), receiver);
@@ -155,6 +143,7 @@ pub(crate) fn create_context(
         ..deps.with_config(share.state_topic.clone())
     };
     let groups = GroupCoordinator::new(deps);
+
     let pool = || {
         ConnectionPool::new(
             connector.clone(),
@@ -167,12 +156,14 @@ pub(crate) fn create_context(
         to_leaders: pool(),
         fence: MarkerFence::default(),
     };
+
     if let Err(error) = disk_reserve.allocate() {
         replica_manager.logs().fail(&error);
         // Go offline now, because the first request could arrive before the failure handler has
         // run.
         replica_manager.go_offline();
     }
+
     let fetch_memory = ClientMemory::new(config.fetch_memory);
     Ok(BrokerContext {
         share_coordinator: CoordinatorRuntime::new(share_deps),
@@ -207,6 +198,32 @@ pub(crate) fn create_context(
     })
 }
 
+/// Opens the registry of a single broker, after completing `config` with the remembered settings.
+/// From then on, `disk_reserve` is the reserve of the registry's store.
+fn open_own_registry(
+    config: &mut BrokerConfig,
+    data_dir: &DataDir,
+    disk_reserve: &mut DiskReserve,
+) -> Result<ClusterRegistry, BrokerError> {
+    reject_cluster_dir(data_dir)?;
+    reject_orphaned_logs(data_dir)?;
+
+    let has_data = data_dir.file_system().exists(&data_dir.path().join(LOGS));
+    apply_remembered_settings(data_dir, disk_reserve, has_data, std::slice::from_mut(config))?;
+
+    let store = RegistryStore::new(
+        data_dir.file_system().clone(),
+        data_dir.path(),
+        SINGLE_BROKER_REGISTRY_FILE,
+    );
+    *disk_reserve = store.reserve().clone();
+
+    let registry =
+        ClusterRegistry::open_as(store, RegistryConfig::default(), config.cluster_id.as_deref())?;
+    registry.set_passwords(&config.scram_users).map_err(to_broker_error)?;
+    Ok(registry)
+}
+
 fn listen_to_configs(
     registry: &ClusterRegistry,
     replicas: &Arc<ReplicaManager>,
@@ -216,8 +233,9 @@ fn listen_to_configs(
     let id = replicas.node_id();
     let replicas = Arc::downgrade(replicas);
     let controller = Arc::downgrade(controller);
+
     let apply = move |topic: Option<&str>| {
-        let Some((replicas, controller)) = replicas.upgrade().zip(controller.upgrade()) else {
+        let (Some(replicas), Some(controller)) = (replicas.upgrade(), controller.upgrade()) else {
             return;
         };
         match topic {
@@ -228,6 +246,7 @@ fn listen_to_configs(
             }
         }
     };
+
     registry.listen_to_configs(id, Arc::new(apply));
 }
 
@@ -258,6 +277,7 @@ fn reject_cluster_dir(data_dir: &DataDir) -> Result<(), BrokerError> {
     if !data_dir.file_system().exists(&data_dir.path().join(CLUSTER_REGISTRY_FILE)) {
         return Ok(());
     }
+
     let dir = data_dir.path().display();
     let reason = format!(
         "{dir} belongs to a cluster of several brokers: start the cluster, or use another directory"
@@ -304,6 +324,7 @@ fn open_logs(
             .unwrap_or(config.num_recovery_threads),
         ..LogManagerOptions::new(meta_properties)
     };
+
     let config_of = |topic: &str| configs.load().log_config(&config.log, config.node_id, topic);
     let dir = data_dir.path().join(LOGS);
     LogManager::open(data_dir.file_system().clone(), &dir, options, config_of, clock.now_ms())

@@ -37,13 +37,18 @@ pub(super) async fn copy_dead_letters(
 ) {
     let settings = broker.shares.settings(&share.key.group_id);
     let Some(topic) = &settings.dead_letter_topic else { return };
-    if let Err(reason) =
-        (DeadLetterQueue { broker, share, topic }).copy(letters, settings.copies_dead_records).await
-    {
+
+    let queue = DeadLetterQueue { broker, share, topic };
+    if let Err(reason) = queue.copy(letters, settings.copies_dead_records).await {
         let offsets: Vec<_> = letters.iter().map(|letters| &letters.offsets).collect();
         let group_id = &share.key.group_id;
         let partition = share.log.name();
-        tracing::error!(group_id, %partition, ?offsets, "cannot copy records to the dead-letter topic {topic}: {reason}");
+        tracing::error!(
+            group_id,
+            %partition,
+            ?offsets,
+            "cannot copy records to the dead-letter topic {topic}: {reason}"
+        );
     }
 }
 
@@ -57,15 +62,18 @@ impl DeadLetterQueue<'_> {
     async fn copy(&self, letters: &[DeadLetters], with_content: bool) -> Result<(), String> {
         let Self { broker, share, topic } = *self;
         self.check_topic().await?;
+
         let max_bytes = broker
             .configs
             .load()
             .log_config(&broker.config.log, broker.config.node_id, topic)
             .max_message_bytes;
         let max_bytes = usize::try_from(max_bytes).unwrap_or(0);
+
         let now_ms = broker.clock.now_ms();
         let mut batch = BatchBuilder::new(Vec::new());
         let mut originals = VecDeque::new();
+
         for DeadLetters { offsets, delivery_count, is_rejected } in letters {
             let message = if *is_rejected {
                 "Offset rejected by client."
@@ -74,12 +82,14 @@ impl DeadLetterQueue<'_> {
             };
             let partition = share.key.partition.to_string();
             let delivery_count = delivery_count.to_string();
+
             for offset in offsets.clone() {
                 let original = if with_content {
                     find_record(&share.log, offset, &mut originals).await
                 } else {
                     None
                 };
+
                 let offset = offset.to_string();
                 let headers = [
                     Header::new("__dlq.errors.topic", share.log.name().topic.as_bytes()),
@@ -89,6 +99,7 @@ impl DeadLetterQueue<'_> {
                     Header::new("__dlq.errors.delivery.count", &delivery_count),
                     Header::new("__dlq.errors.message", message),
                 ];
+
                 // A record that is gone, or too large for the topic, is still reported by the
                 // headers.
                 let content = original
@@ -98,18 +109,24 @@ impl DeadLetterQueue<'_> {
                     batch_size_upper_bound(*key, *value, &headers) <= max_bytes
                 });
                 if with_content && content.is_none() {
-                    tracing::warn!(partition = %share.log.name(), offset, "the dead letter in {topic} has only headers: the record is deleted or \
-                        too large");
+                    tracing::warn!(
+                        partition = %share.log.name(),
+                        offset,
+                        "the dead letter in {topic} has only headers: the record is deleted or \
+                         too large"
+                    );
                 }
+
                 let (key, value) = content.unwrap_or_default();
-                if !batch.is_empty()
-                    && batch.len() + batch.record_size(now_ms, key, value, &headers) > max_bytes
-                {
+                let is_full = !batch.is_empty()
+                    && batch.len() + batch.record_size(now_ms, key, value, &headers) > max_bytes;
+                if is_full {
                     self.send(std::mem::replace(&mut batch, BatchBuilder::new(Vec::new()))).await?;
                 }
                 batch.append(now_ms, key, value, &headers);
             }
         }
+
         self.send(batch).await
     }
 
@@ -124,13 +141,14 @@ impl DeadLetterQueue<'_> {
                 .or_else(|| broker.config.get(name))
                 .unwrap_or_default()
         };
+
         let prefix: String = setting("errors.deadletterqueue.topic.name.prefix");
         if !topic.starts_with(&prefix) {
             return Err(format!("its name must start with `{prefix}`"));
         }
-        if !broker.configs.load().cluster.topics.contains_key(topic)
-            && setting(AUTO_CREATE).eq_ignore_ascii_case("true")
-        {
+
+        let exists = broker.configs.load().cluster.topics.contains_key(topic);
+        if !exists && setting(AUTO_CREATE).eq_ignore_ascii_case("true") {
             let mut wanted = auto_create::wanted(broker, topic);
             wanted.configs.push(CreatableTopicConfig {
                 name: TOPIC_ENABLE.to_owned(),
@@ -138,6 +156,7 @@ impl DeadLetterQueue<'_> {
             });
             auto_create::create_with(broker, vec![wanted]).await;
         }
+
         match broker.configs.load().topic_settings(topic).get(TOPIC_ENABLE) {
             Some(value) if value.trim().eq_ignore_ascii_case("true") => Ok(()),
             _ => Err(format!("it must exist and have {TOPIC_ENABLE}=true")),
@@ -150,6 +169,7 @@ impl DeadLetterQueue<'_> {
         let Self { broker, share, topic } = *self;
         let records = Bytes::from(batch.seal(Seal::default()));
         let mut retries = RetrySchedule::new();
+
         while let Err(error) = self.produce(records.clone()).await {
             if !error.is_retriable() {
                 return Err(error.to_string());
@@ -157,16 +177,23 @@ impl DeadLetterQueue<'_> {
             if retries.wait().await {
                 continue;
             }
+
             share
                 .check()
                 .map_err(|code| format!("{code}: the next leader of the partition copies them"))?;
-            if broker.shares.settings(&share.key.group_id).dead_letter_topic.as_deref()
-                != Some(topic)
-            {
+            let is_still_used =
+                broker.shares.settings(&share.key.group_id).dead_letter_topic.as_deref()
+                    == Some(topic);
+            if !is_still_used {
                 return Err(format!("{error}, and the group no longer uses this topic"));
             }
+
             self.check_topic().await?;
-            tracing::warn!(share_partition = %share.key, %error, "the dead-letter topic {topic} is unavailable: trying again");
+            tracing::warn!(
+                share_partition = %share.key,
+                %error,
+                "the dead-letter topic {topic} is unavailable: trying again"
+            );
             retries = RetrySchedule::new();
         }
         Ok(())
@@ -181,11 +208,13 @@ impl DeadLetterQueue<'_> {
             snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
         let index = share.key.partition % partitions.unwrap_or(0).max(1);
         let leader = snapshot.leader(topic, index).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+
         if leader.id == broker.config.node_id {
             return timeout(wait, self.append_here(index, records))
                 .await
                 .unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT));
         }
+
         let partition_data = vec![PartitionProduceData { index, records: Some(records) }];
         let request = ProduceRequest {
             transactional_id: None,
@@ -197,6 +226,7 @@ impl DeadLetterQueue<'_> {
                 ..Default::default()
             }],
         };
+
         let response =
             broker.share_channels.call(leader, BROKER_CLIENT_ID, PRODUCE_VERSION, &request).await;
         let code = response.ok().and_then(|response| {
@@ -222,6 +252,7 @@ impl DeadLetterQueue<'_> {
             now_ms,
             now,
         };
+
         let appended = log.append(append).await.map_err(|rejection| rejection.code)?;
         log.wait_for_replication(&appended).await
     }
@@ -237,14 +268,13 @@ async fn find_record(
     if rest.back().is_none_or(|last| last.offset < offset) {
         let log = Arc::clone(log);
         let read = blocking(move || {
-            let batch =
-                RecordBatches::new(log.reader().read(offset, 0, offset + 1, true).ok()?.records)
-                    .next()?
-                    .ok()?;
+            let data = log.reader().read(offset, 0, offset + 1, true).ok()?;
+            let batch = RecordBatches::new(data.records).next()?.ok()?;
             Some(batch.records(MAX_BATCH_INFLATED).ok()?.map_while(Result::ok).collect())
         });
         *rest = read.await.ok()??;
     }
+
     rest.drain(..rest.partition_point(|record| record.offset < offset));
     rest.pop_front_if(|record| record.offset == offset)
 }

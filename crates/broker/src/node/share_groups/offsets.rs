@@ -28,10 +28,16 @@ pub(crate) async fn apply_state_change(
     if broker.metadata_cache.load().topic(SHARE_STATE_TOPIC).is_none() {
         auto_create::create(broker, vec![SHARE_STATE_TOPIC.to_owned()]).await;
     }
+
     let sent = send_change(&StatePersister { broker, group_id }, &change).await;
     if let Err(error) = sent {
-        tracing::warn!(group_id, %error, "cannot change the state of a share group in {SHARE_STATE_TOPIC}");
+        tracing::warn!(
+            group_id,
+            %error,
+            "cannot change the state of a share group in {SHARE_STATE_TOPIC}"
+        );
     }
+
     let completed = broker.groups.submit_to_share_group(group_id, move |context, id| {
         share_state::complete(context, id, sent.is_ok().then_some(change));
         sent
@@ -47,6 +53,7 @@ async fn send_change(
     for result in persister.call::<DeleteShareGroupStateRequest>(deleted).await.into_values() {
         result?;
     }
+
     // State epoch 0 never replaces a state.
     let first = change.initialized.iter().map(|key| {
         let start_offset = if change.added.contains(key) { 0 } else { NO_START_OFFSET };
@@ -54,6 +61,8 @@ async fn send_change(
     });
     let first: BTreeMap<_, _> = first.collect();
     initialize(persister, first).await?;
+
+    // An altered start offset must replace the saved state, so it gets the next state epoch.
     let altered = with_input(change.start_offsets.keys(), Default::default());
     let mut states = BTreeMap::new();
     for (key, summary) in persister.call::<ReadShareGroupStateSummaryRequest>(altered).await {
@@ -70,11 +79,13 @@ async fn initialize(
     states: BTreeMap<TopicIdPartition, InitialState>,
 ) -> Result<(), ErrorCode> {
     let results = persister.call::<InitializeShareGroupStateRequest>(states).await;
-    results
-        .into_values()
-        .filter_map(Result::err)
-        .find(|error| *error != ErrorCode::FENCED_STATE_EPOCH)
-        .map_or(Ok(()), Err)
+    for result in results.into_values() {
+        match result {
+            Ok(_) | Err(ErrorCode::FENCED_STATE_EPOCH) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 fn with_input<'a, T: Clone>(
@@ -107,18 +118,24 @@ pub(crate) async fn describe_offsets(
         .call::<ReadShareGroupStateSummaryRequest>(with_input(partitions, Default::default()))
         .await;
     let ends = high_watermarks(broker, partitions).await;
+
     let existing = summaries
         .into_iter()
         .filter(|(_, summary)| *summary != Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let described = existing.map(|(key, summary)| {
         let summary = summary?;
         let complete = summary.start_offset.saturating_add(summary.delivery_complete_count.into());
-        let end = ends.get(&key).filter(|_| summary.start_offset != NO_START_OFFSET);
+        let lag = match ends.get(&key) {
+            Some(end) if summary.start_offset != NO_START_OFFSET => (end - complete).max(0),
+            _ => -1,
+        };
+
+        let (_, partition_index) = key;
         let described = DescribeShareGroupOffsetsResponsePartition {
-            partition_index: key.1,
+            partition_index,
             start_offset: summary.start_offset,
             leader_epoch: summary.leader_epoch,
-            lag: end.map_or(-1, |end| (end - complete).max(0)),
+            lag,
             ..Default::default()
         };
         Ok((key, described))
@@ -134,6 +151,7 @@ async fn high_watermarks(
     let snapshot = broker.metadata_cache.snapshot();
     let mut ends = BTreeMap::new();
     let mut leaders = BTreeMap::new();
+
     for &(id, partition_index) in partitions {
         let Some(topic) = snapshot.topic_by_id(id) else { continue };
         let Some(leader) = snapshot.leader(&topic.name, partition_index) else { continue };
@@ -143,12 +161,13 @@ async fn high_watermarks(
                 timestamp: LATEST,
                 ..Default::default()
             }];
-            let asked = ListOffsetsTopic { name: topic.name.to_string(), partitions };
-            leaders.entry(leader.id).or_insert((leader, Vec::new())).1.push(asked);
+            let (_, topics) = leaders.entry(leader.id).or_insert((leader, Vec::new()));
+            topics.push(ListOffsetsTopic { name: topic.name.to_string(), partitions });
         } else if let Ok(log) = broker.replica_manager.partition(&topic.name, partition_index) {
             ends.insert((id, partition_index), log.high_watermark());
         }
     }
+
     for (leader, topics) in leaders.into_values() {
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         let response = broker
@@ -163,5 +182,6 @@ async fn high_watermarks(
             );
         }
     }
+
     ends
 }

@@ -1,4 +1,5 @@
-//! [`SharePartitionTask`]: loads a share partition, saves its changes, ends its locks and copies its dead letters.
+//! [`SharePartitionTask`]: loads a share partition, saves its changes, ends its locks and copies
+//! its dead letters.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -30,10 +31,9 @@ pub(crate) fn attach(
 ) -> Result<ShareAttachment, ErrorCode> {
     let (attachment, is_new) = broker.shares.attach(group_id, log)?;
     if is_new {
-        broker.request_tasks.spawn(
-            SharePartitionTask { broker: Arc::clone(broker), share: Arc::clone(&attachment.0) }
-                .run(),
-        );
+        let task =
+            SharePartitionTask { broker: Arc::clone(broker), share: Arc::clone(&attachment.0) };
+        broker.request_tasks.spawn(task.run());
     }
     Ok(attachment)
 }
@@ -51,8 +51,13 @@ impl SharePartitionTask {
             never = self.expire_locks() => match never {},
             never = self.archive_dead_letters() => match never {},
         };
+
         if let Err(error) = outcome {
-            tracing::debug!(share_partition = %self.share.key, %error, "unloading a share partition");
+            tracing::debug!(
+                share_partition = %self.share.key,
+                %error,
+                "unloading a share partition"
+            );
             self.share.update(|state| state.error = Some(error));
             self.broker.shares.try_remove(&self.share);
         }
@@ -67,13 +72,16 @@ impl SharePartitionTask {
     async fn load_and_save(&self) -> Result<(), ErrorCode> {
         let share = &self.share;
         let state_epoch = self.load().await?;
+
         loop {
             let needs_write = share.wait_for(|state| {
-                (state.needs_write() || state.is_unused()).then(|| state.needs_write())
+                let needs_write = state.needs_write();
+                (needs_write || state.is_unused()).then_some(needs_write)
             });
             if !needs_write.await && self.broker.shares.try_remove(share) {
                 return Ok(());
             }
+
             let (version, attachments, (start_offset, changes)) = share.update(|state| {
                 (state.records.version(), state.attachments, state.records.take_changes())
             });
@@ -84,8 +92,10 @@ impl SharePartitionTask {
                 write.state_batches = to_state_batches!(write_share_group_state_request, changes);
             })
             .await?;
+
             share.update(|state| {
-                (state.saved_version, state.confirmed_attachments) = (version, attachments)
+                state.saved_version = version;
+                state.confirmed_attachments = attachments;
             });
         }
     }
@@ -95,6 +105,7 @@ impl SharePartitionTask {
         if !self.broker.configs.load().cluster.topics.contains_key(SHARE_STATE_TOPIC) {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         }
+
         loop {
             let saved = self
                 .call::<ReadShareGroupStateRequest>(|read| {
@@ -102,6 +113,7 @@ impl SharePartitionTask {
                 })
                 .await?;
             let deliveries = from_state_batches!(saved.state_batches);
+
             let saved_end =
                 deliveries.iter().last().map_or(saved.start_offset, |(offsets, _)| offsets.end);
             let log_end = self.share.log.reader().log_end_offset();
@@ -114,8 +126,14 @@ impl SharePartitionTask {
                 self.share.update(|state| state.records = records);
                 return Ok(saved.state_epoch);
             }
+
             // After an unclean election, new records get offsets that the group has finished.
-            tracing::warn!(share_partition = %self.share.key, saved_end, log_end, "the state of a share group is ahead of the log: resetting it");
+            tracing::warn!(
+                share_partition = %self.share.key,
+                saved_end,
+                log_end,
+                "the state of a share group is ahead of the log: resetting it"
+            );
             self.call::<InitializeShareGroupStateRequest>(|state| {
                 state.state_epoch = saved.state_epoch.saturating_add(1);
                 state.start_offset = saved.start_offset.min(log_end);
@@ -130,21 +148,23 @@ impl SharePartitionTask {
         let log = Arc::clone(&self.share.log);
         let earliest = log.reader().log_start_offset();
         let latest = log.high_watermark();
+
         match self.settings().offset_reset {
             ShareOffsetReset::Earliest => Ok(earliest),
             ShareOffsetReset::Latest => {
                 if latest > earliest {
-                    tracing::info!(group_id, partition = %log.name(), "the share group skips the existing records, because its \
-                        share.auto.offset.reset is latest");
+                    tracing::info!(
+                        group_id,
+                        partition = %log.name(),
+                        "the share group skips the existing records, because its \
+                         share.auto.offset.reset is latest"
+                    );
                 }
                 Ok(latest)
             }
             ShareOffsetReset::ByDuration(age) => {
-                let since_ms = self
-                    .broker
-                    .clock
-                    .now_ms()
-                    .saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX));
+                let age_ms = age.as_millis().try_into().unwrap_or(i64::MAX);
+                let since_ms = self.broker.clock.now_ms().saturating_sub(age_ms);
                 match blocking(move || log.reader().offset_for_timestamp(since_ms.max(0))).await {
                     Ok(Ok(found)) => Ok(found.map_or(latest, |found| found.offset.min(latest))),
                     _ => Err(ErrorCode::KAFKA_STORAGE_ERROR),
@@ -163,6 +183,7 @@ impl SharePartitionTask {
         let mut input = R::Input::default();
         fill(&mut input);
         let persister = StatePersister { broker: &self.broker, group_id: &key.group_id };
+
         loop {
             self.share.check()?;
             // Boxed, so that the task of an idle partition is small.
@@ -196,13 +217,16 @@ impl SharePartitionTask {
     async fn archive_dead_letters(&self) -> Infallible {
         loop {
             let letters = self.share.wait_for(|state| {
-                Some(Vec::from_iter(state.records.dead_letters()))
-                    .filter(|letters| !letters.is_empty())
+                let letters = Vec::from_iter(state.records.dead_letters());
+                if letters.is_empty() { None } else { Some(letters) }
             });
             let letters = letters.await;
+
             Box::pin(copy_dead_letters(&self.broker, &self.share, &letters)).await;
             self.share.update(|state| {
-                letters.into_iter().for_each(|letters| state.records.archive(letters))
+                for copied in letters {
+                    state.records.archive(copied);
+                }
             });
         }
     }

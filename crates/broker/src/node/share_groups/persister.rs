@@ -1,4 +1,5 @@
-//! [`StatePersister`]: sends requests to the share coordinators, on this broker or on others. Kafka: `DefaultStatePersister`.
+//! [`StatePersister`]: sends requests to the share coordinators, on this broker or on others.
+//! Kafka: `DefaultStatePersister`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,19 +51,22 @@ impl StatePersister<'_> {
     ) -> StateResults<R> {
         let mut results = BTreeMap::new();
         let retries = RetrySchedule::new();
+
         loop {
             for (key, result) in self.send::<R>(&parts).await {
-                if matches!(
+                let is_final = matches!(
                     result,
                     Ok(_)
                         | Err(ErrorCode::FENCED_LEADER_EPOCH
                             | ErrorCode::FENCED_STATE_EPOCH
                             | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
-                ) {
+                );
+                if is_final {
                     parts.remove(&key);
                     results.insert(key, result);
                 }
             }
+
             if parts.is_empty() || !retries.wait().await {
                 results.extend(
                     parts.into_keys().map(|key| (key, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))),
@@ -79,21 +83,17 @@ impl StatePersister<'_> {
     ) -> StateResults<R> {
         let Self { broker, group_id } = *self;
         let snapshot = broker.metadata_cache.snapshot();
+
         let mut brokers = BTreeMap::new();
         for (key, input) in parts {
-            let number = broker
-                .share_coordinator
-                .partition_for(&SharePartitionKey::new(group_id, *key).to_string());
-            if let Some(coordinator) =
-                number.and_then(|number| snapshot.leader(SHARE_STATE_TOPIC, number))
-            {
-                brokers
-                    .entry(coordinator.id)
-                    .or_insert((coordinator, Vec::new()))
-                    .1
-                    .push((*key, input.clone()));
-            }
+            let share_key = SharePartitionKey::new(group_id, *key).to_string();
+            let Some(number) = broker.share_coordinator.partition_for(&share_key) else { continue };
+            let Some(coordinator) = snapshot.leader(SHARE_STATE_TOPIC, number) else { continue };
+
+            let (_, inputs) = brokers.entry(coordinator.id).or_insert((coordinator, Vec::new()));
+            inputs.push((*key, input.clone()));
         }
+
         let mut results = BTreeMap::new();
         for (coordinator, parts) in brokers.into_values() {
             let request = R::from_parts(group_id, parts);

@@ -19,13 +19,14 @@ pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
     let mut pruned_ends = BTreeMap::new();
     loop {
         sleep(broker.shares.config.state_topic.prune_interval).await;
-        for (number, (log, led_since)) in
-            broker.replica_manager.led_partitions(SHARE_STATE_TOPIC).collect::<Vec<_>>()
-        {
+
+        let led: Vec<_> = broker.replica_manager.led_partitions(SHARE_STATE_TOPIC).collect();
+        for (number, (log, led_since)) in led {
             let pruned_end = pruned_ends.entry(number).or_insert(0);
             if *pruned_end == log.reader().log_end_offset() {
                 continue;
             }
+
             match prune(&broker, log, led_since).await {
                 Ok(end) => *pruned_end = end,
                 Err(error) => tracing::debug!(number, %error, "cannot prune {SHARE_STATE_TOPIC}"),
@@ -45,6 +46,7 @@ async fn prune(
     let replaced_end = log.reader().log_end_offset();
     let mut pruned_end = replaced_end;
     let mut last = None;
+
     loop {
         let written = broker.share_coordinator.submit(
             log.name().partition,
@@ -60,11 +62,13 @@ async fn prune(
             break;
         }
     }
+
     // Stop if this broker has lost the leadership meanwhile, because it may then have truncated the
     // log to before `replaced_end`.
     if log.leads_since() != Some(led_since) {
         return Err(ErrorCode::NOT_COORDINATOR);
     }
+
     let deleted = blocking(move || {
         // Flush the snapshots first. Otherwise a power failure could lose the snapshots after the
         // old records are gone.

@@ -1,4 +1,5 @@
-//! [`InFlightRecords`]: the state of each record of a share partition. No clock, no lock, no disk. Kafka: `SharePartition`.
+//! [`InFlightRecords`]: the state of each record of a share partition. No clock, no lock, no disk.
+//! Kafka: `SharePartition`.
 //!
 //! ```text
 //! Available ◄──► Acquired ──► Acknowledged
@@ -58,6 +59,7 @@ impl AcknowledgedRanges {
         let mut ranges = Vec::new();
         let mut next = 0;
         let mut total = 0;
+
         for (first, last, types) in batches {
             let is_valid = (next..=last).contains(&first)
                 && last < i64::MAX
@@ -66,10 +68,12 @@ impl AcknowledgedRanges {
             if !is_valid {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
+
             total += last - first + 1;
             if total > MAX_LOCKS {
                 return Err(ErrorCode::INVALID_RECORD_STATE);
             }
+
             next = first;
             for run in types.chunk_by(PartialEq::eq) {
                 let end = if types.len() == 1 { last + 1 } else { next + run.len() as i64 };
@@ -77,6 +81,7 @@ impl AcknowledgedRanges {
                 next = end;
             }
         }
+
         Ok(Self(ranges))
     }
 }
@@ -99,6 +104,14 @@ pub(crate) struct DeadLetters {
     pub(crate) delivery_count: i16,
     /// False if the records have reached the delivery limit.
     pub(crate) is_rejected: bool,
+}
+
+/// Available records of one batch that have the same delivery count.
+struct AvailableRange {
+    offsets: Range<i64>,
+    count: i16,
+    /// See [`suspect_limit`].
+    suspect_limit: Option<i64>,
 }
 
 #[derive(Debug, Default)]
@@ -133,6 +146,7 @@ impl InFlightRecords {
             };
             loaded.records.set(offsets, (state, count));
         }
+
         loaded.advance_start_offset();
         loaded
     }
@@ -173,6 +187,7 @@ impl InFlightRecords {
     ) -> Option<Range<i64>> {
         let mut fetched = None;
         let mut missing = max_records;
+
         for (offsets, _) in self.available(0..end.min(self.window_end(settings))) {
             let records = missing.min(offsets.end - offsets.start);
             fetched.get_or_insert(offsets.clone()).end = offsets.start + records;
@@ -181,6 +196,7 @@ impl InFlightRecords {
                 break;
             }
         }
+
         fetched
     }
 
@@ -194,36 +210,51 @@ impl InFlightRecords {
     ) -> Vec<AcquiredRecords> {
         let mut acquired = Vec::<AcquiredRecords>::new();
         let mut missing = limit.max_records;
+
         let parts = batches.iter().flat_map(|batch| {
             let available = self.available(batch.start..batch.end.min(self.window_end(settings)));
-            available.map(|(offsets, count)| {
-                (
-                    offsets,
+            available.map(|(offsets, count)| AvailableRange {
+                offsets,
+                count,
+                suspect_limit: suspect_limit(
+                    batch.end - batch.start,
                     count,
-                    suspect_limit(batch.end - batch.start, count, settings.delivery_limit),
-                )
+                    settings.delivery_limit,
+                ),
             })
         });
-        for (offsets, count, suspects) in parts {
-            if missing <= 0 || (suspects.is_some() && (limit.has_records || !acquired.is_empty())) {
+
+        for AvailableRange { offsets, count, suspect_limit } in parts {
+            // Records that may crash their consumer are delivered in a response of their own.
+            let has_other_records = limit.has_records || !acquired.is_empty();
+            if missing <= 0 || (suspect_limit.is_some() && has_other_records) {
                 break;
             }
-            let limits = suspects.into_iter().chain(limit.is_exact.then_some(missing));
-            let records = limits.fold(offsets.end - offsets.start, i64::min);
+
+            let mut records = offsets.end - offsets.start;
+            if let Some(suspect_limit) = suspect_limit {
+                records = records.min(suspect_limit);
+            }
+            if limit.is_exact {
+                records = records.min(missing);
+            }
+
             let first_offset = offsets.start;
             let last_offset = offsets.start + records - 1;
             let delivery_count = count.saturating_add(1);
             match acquired.last_mut() {
                 Some(last)
-                    if (last.last_offset + 1, last.delivery_count)
-                        == (first_offset, delivery_count) =>
+                    if last.last_offset + 1 == first_offset
+                        && last.delivery_count == delivery_count =>
                 {
                     last.last_offset = last_offset;
                 }
                 _ => acquired.push(AcquiredRecords { first_offset, last_offset, delivery_count }),
             }
-            missing = if suspects.is_some() { 0 } else { missing - records };
+
+            missing = if suspect_limit.is_some() { 0 } else { missing - records };
         }
+
         let locked =
             RecordState::Acquired { owner: limit.owner, until: now + settings.lock_duration };
         for records in &acquired {
@@ -249,21 +280,25 @@ impl InFlightRecords {
         settings: &ShareGroupSettings,
     ) -> Result<(), ErrorCode> {
         self.expire_locks(now, settings);
+
         let mut changes = Vec::new();
         // As in Kafka, records that the whole group has passed are ignored, so a late or repeated
         // acknowledgement of them succeeds.
         for (offsets, kind) in
             ranges.0.iter().filter(|(offsets, _)| offsets.end > self.start_offset)
         {
-            for (offsets, (state, count)) in
-                self.records.split(offsets.start.max(self.start_offset)..offsets.end)
-            {
+            let in_flight = offsets.start.max(self.start_offset)..offsets.end;
+            for (offsets, (state, count)) in self.records.split(in_flight) {
+                if !state.is_locked_by(owner) {
+                    return Err(ErrorCode::INVALID_RECORD_STATE);
+                }
+
                 let next = match *kind {
-                    _ if !state.is_locked_by(owner) => return Err(ErrorCode::INVALID_RECORD_STATE),
                     GAP => RecordState::Archived,
                     ACCEPT => RecordState::Acknowledged,
                     RELEASE => RecordState::released(count, settings),
                     REJECT => RecordState::failed(true, settings),
+                    // `parse` has left RENEW as the only other type.
                     _ if settings.can_renew => {
                         RecordState::Acquired { owner, until: now + settings.lock_duration }
                     }
@@ -272,7 +307,10 @@ impl InFlightRecords {
                 changes.push((offsets, next, count));
             }
         }
-        changes.into_iter().for_each(|(offsets, state, count)| self.set(offsets, state, count));
+
+        for (offsets, state, count) in changes {
+            self.set(offsets, state, count);
+        }
         Ok(())
     }
 
@@ -324,6 +362,7 @@ impl InFlightRecords {
 
     fn set(&mut self, offsets: Range<i64>, state: RecordState, count: i16) {
         self.records.set(offsets.clone(), (state, count));
+
         let state = match state {
             RecordState::Acquired { until, .. } => {
                 self.next_expiry = Some(self.next_expiry.map_or(until, |next| next.min(until)));
@@ -334,6 +373,7 @@ impl InFlightRecords {
             RecordState::Archiving { .. } => SavedDelivery::ARCHIVING,
             RecordState::Archived => SavedDelivery::ARCHIVED,
         };
+
         self.unsaved.set(offsets, SavedDelivery { state, count });
         self.version += 1;
         self.advance_start_offset();
@@ -346,6 +386,7 @@ impl InFlightRecords {
             .records
             .split(self.start_offset..i64::MAX)
             .take_while(|(_, (state, _))| is_complete(*state));
+
         if let Some((offsets, _)) = complete.last() {
             self.start_offset = offsets.end;
             self.records.clear_before(offsets.end);
@@ -386,13 +427,15 @@ impl RecordState {
 /// One record that crashes its consumer must not use up the delivery attempts of the other records
 /// in its batch (behaviour share_24).
 pub(super) fn suspect_limit(batch_records: i64, count: i16, delivery_limit: i16) -> Option<i64> {
-    let halvings = u32::try_from(count.saturating_sub((delivery_limit + 1) / 2))
-        .ok()
-        .filter(|_| delivery_limit > 2)?
-        + 1;
-    Some(if count >= delivery_limit - 1 {
-        1
-    } else {
-        batch_records.checked_shr(halvings).unwrap_or(0).max(1)
-    })
+    if delivery_limit <= 2 {
+        return None;
+    }
+
+    // The limit begins when half of the deliveries have failed, and halves with each further one.
+    let failures_past_half = u32::try_from(count.saturating_sub((delivery_limit + 1) / 2)).ok()?;
+    let is_last_delivery = count >= delivery_limit - 1;
+    if is_last_delivery {
+        return Some(1);
+    }
+    Some(batch_records.checked_shr(failures_past_half + 1).unwrap_or(0).max(1))
 }

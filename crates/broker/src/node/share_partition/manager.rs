@@ -54,10 +54,12 @@ impl SharePartitionManager {
         if sessions.len() >= self.config.max_sessions && !sessions.contains_key(&key) {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }
+
         let id = ShareSessionId(self.next_session_id.fetch_add(1, Ordering::Relaxed));
         let session = Arc::new(ShareSession::new(id, key.clone()));
         let previous = sessions.insert(key, Arc::clone(&session));
         drop(sessions);
+
         if let Some(previous) = previous {
             self.close_session(&previous);
         }
@@ -71,7 +73,8 @@ impl SharePartitionManager {
     ) -> Result<Arc<ShareSession>, ErrorCode> {
         let session =
             self.sessions.lock().get(key).cloned().ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
-        session.advance_epoch(epoch).map(|()| session)
+        session.advance_epoch(epoch)?;
+        Ok(session)
     }
 
     pub(crate) fn close_session(&self, session: &Arc<ShareSession>) {
@@ -92,10 +95,14 @@ impl SharePartitionManager {
     ) -> Result<(ShareAttachment, bool), ErrorCode> {
         let leader_epoch = log.leads_since().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         let key = SharePartitionKey::new(group_id, (log.topic_id(), log.name().partition));
+
         let mut partitions = self.partitions.lock();
-        if let Some(share) = partitions.get(&key).filter(|share| share.check().is_ok()) {
+        if let Some(share) = partitions.get(&key)
+            && share.check().is_ok()
+        {
             return Ok((ShareAttachment::new(Arc::clone(share)), false));
         }
+
         let share = Arc::new(SharePartition::new(key.clone(), log, leader_epoch));
         partitions.insert(key, Arc::clone(&share));
         Ok((ShareAttachment::new(share), true))

@@ -1,4 +1,5 @@
-//! [`SharePartition`]: one partition in one share group, while this broker is its leader and sessions use it.
+//! [`SharePartition`]: one partition in one share group, while this broker is its leader and
+//! sessions use it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -114,10 +115,10 @@ impl SharePartition {
     ) -> Option<Range<i64>> {
         let end = self.readable_end(settings);
         let state = self.state.lock();
-        state
-            .records
-            .next_fetch(end, max_records, settings)
-            .filter(|_| state.confirmed_attachments == state.attachments)
+        if state.confirmed_attachments != state.attachments {
+            return None;
+        }
+        state.records.next_fetch(end, max_records, settings)
     }
 }
 
@@ -175,8 +176,13 @@ impl PendingSave {
     /// not.
     pub(crate) async fn wait(self, deadline: Instant) -> ErrorCode {
         let outcome = self.partition.wait_for(|state| {
-            let saved = (state.saved_version >= self.version).then_some(ErrorCode::NONE);
-            saved.or(state.error.and(Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)))
+            if state.saved_version >= self.version {
+                Some(ErrorCode::NONE)
+            } else if state.error.is_some() {
+                Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            } else {
+                None
+            }
         });
         timeout_at(deadline, outcome).await.unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }

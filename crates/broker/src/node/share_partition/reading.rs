@@ -59,10 +59,12 @@ impl ShareReader<'_> {
             let Some(wanted) = share.next_fetch(self.limit.max_records, self.settings) else {
                 return Ok(ShareRead::Again);
             };
+
             let mut memory = reserved.take().unwrap_or_else(|| {
                 self.memory.reserve_free(self.max_bytes.min(PARTITION_MAX_BYTES))
             });
             let read = read_log(share, wanted.clone(), self.settings, memory.bytes()).await;
+
             // Check that this broker is still the leader, which proves that the log was not
             // truncated during the read.
             share.check()?;
@@ -71,6 +73,7 @@ impl ShareReader<'_> {
                 share.update(|state| state.records.skip(wanted.start..data.first_offset));
                 return Ok(ShareRead::Again);
             }
+
             if !data.records.is_empty() {
                 memory.shrink_to(data.records.len());
                 return Ok(self.acquire(share, &data, &aborted, memory));
@@ -78,6 +81,7 @@ impl ShareReader<'_> {
             if data.first_batch_bytes <= memory.bytes() || self.reservation.is_some() {
                 return Ok(ShareRead::Nothing);
             }
+
             // The first batch of a response may exceed the limits (KIP-74). Hold nothing while
             // waiting for its memory.
             drop((fetching, memory));
@@ -98,39 +102,46 @@ impl ShareReader<'_> {
         let Some(end) = headers.last().map(BatchHeader::next_offset) else {
             return ShareRead::Nothing;
         };
+
         let is_delivered = |batch: &&BatchHeader| {
-            let mut of_producer =
-                aborted.iter().filter(|aborted| aborted.producer_id == batch.producer_id);
-            batch.record_count > 0
-                && !batch.attributes.is_control()
-                && !of_producer.any(|aborted| {
-                    (aborted.first_offset..aborted.last_offset).contains(&batch.base_offset)
-                })
+            let is_aborted = aborted.iter().any(|aborted| {
+                aborted.producer_id == batch.producer_id
+                    && (aborted.first_offset..aborted.last_offset).contains(&batch.base_offset)
+            });
+            batch.record_count > 0 && !batch.attributes.is_control() && !is_aborted
         };
+
         let batches: Vec<_> = headers
             .iter()
             .filter(is_delivered)
             .map(|batch| batch.base_offset..batch.next_offset())
             .collect();
+
         let acquired = share.update(|state| {
+            // Skip the offsets between the delivered batches. The empty range at the end covers
+            // those after the last one.
             let mut next = data.first_offset;
             for batch in batches.iter().chain([&(end..end)]) {
                 state.records.skip(next..batch.start);
                 next = batch.end;
             }
+
             // Acquire nothing for a closed session, which has already released its locks.
             if self.session.is_closed() {
                 return Vec::new();
             }
             state.records.acquire(&batches, self.limit, Instant::now(), self.settings)
         });
-        let Some((first, last)) = acquired.first().zip(acquired.last()) else {
+
+        let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else {
             return if self.limit.has_records { ShareRead::Nothing } else { ShareRead::Again };
         };
+
         let before = headers.iter().take_while(|batch| batch.last_offset() < first.first_offset);
         let through = headers.iter().take_while(|batch| batch.base_offset <= last.last_offset);
         let bytes: Range<usize> = before.map(BatchHeader::size_in_bytes).sum()
             ..through.map(BatchHeader::size_in_bytes).sum();
+
         self.max_bytes = self.max_bytes.saturating_sub(bytes.len());
         self.limit.max_records -= acquired
             .iter()
@@ -142,6 +153,7 @@ impl ShareReader<'_> {
             // in other partitions either.
             self.limit.max_records = 0;
         }
+
         match &mut self.reservation {
             Some(all) => all.merge(memory),
             None => self.reservation = Some(memory),
@@ -163,24 +175,32 @@ async fn read_log(
     let is_read_committed = settings.is_read_committed;
     let log = share.log.reader().view();
     crate::tasks::preemption_point();
+
     let is_small = share
         .log
         .reader()
         .recent_bytes_from(wanted.start)
         .is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
+
     let read = move || -> milena_storage::Result<_> {
         let start = log.log_start_offset();
         if wanted.start < start {
             return Ok((log.read(start, 0, start, false)?, Vec::new()));
         }
+
         let mut data = log.read(wanted.start, max_bytes, wanted.end, false)?;
         if data.first_batch_bytes == 0 {
             data = log.read(wanted.start, 0, readable_end, false)?;
         }
-        let aborted = is_read_committed
-            .then(|| log.aborted_transactions(data.first_offset, data.next_offset));
-        Ok((data, aborted.unwrap_or_default()))
+
+        let aborted = if is_read_committed {
+            log.aborted_transactions(data.first_offset, data.next_offset)
+        } else {
+            Vec::new()
+        };
+        Ok((data, aborted))
     };
+
     let read = if is_small {
         read()
     } else {

@@ -1,4 +1,5 @@
-//! [`ShareSession`]: the partitions that one member fetches from this broker. It owns the member's locks.
+//! [`ShareSession`]: the partitions that one member fetches from this broker. It owns the member's
+//! locks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -82,13 +83,16 @@ impl ShareSession {
 
     /// Accepts the epoch of the next request.
     pub(super) fn advance_epoch(&self, epoch: i32) -> Result<(), ErrorCode> {
-        if epoch != FINAL_EPOCH {
-            let advance = |last: i32| (epoch == last.checked_add(1).unwrap_or(1)).then_some(epoch);
-            self.epoch
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, advance)
-                .map_err(|_| ErrorCode::INVALID_SHARE_SESSION_EPOCH)?;
-            self.epoch_changed.notify_waiters();
+        if epoch == FINAL_EPOCH {
+            return Ok(());
         }
+
+        // After `i32::MAX` comes 1, because 0 opens a session.
+        let advance = |last: i32| (epoch == last.checked_add(1).unwrap_or(1)).then_some(epoch);
+        self.epoch
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, advance)
+            .map_err(|_| ErrorCode::INVALID_SHARE_SESSION_EPOCH)?;
+        self.epoch_changed.notify_waiters();
         Ok(())
     }
 
@@ -128,19 +132,20 @@ impl ShareSession {
             partitions.due.insert(key);
             partitions.forgotten.remove(&key);
         }
+
         for key in forgotten.chain(std::mem::take(&mut partitions.forgotten)) {
             partitions.fetched.remove(&key);
             partitions.due.remove(&key);
-            if partitions
-                .attached
-                .get(&key)
-                .is_some_and(|attached| attached.share.has_locks_of(self.id))
-            {
+
+            let attached = partitions.attached.get(&key);
+            let has_locks = attached.is_some_and(|attached| attached.share.has_locks_of(self.id));
+            if has_locks {
                 partitions.forgotten.insert(key);
             } else {
                 partitions.detach(&key);
             }
         }
+
         partitions.fetched.len()
     }
 
@@ -148,6 +153,7 @@ impl ShareSession {
     pub(crate) fn due_partitions(&self) -> Vec<TopicIdPartition> {
         let mut partitions = self.partitions.lock();
         partitions.mark_due(&self.waiter.take_changed());
+
         let SessionPartitions { due, last_read, .. } = &*partitions;
         due.range((Bound::Excluded(last_read), Bound::Unbounded))
             .chain(due.range(..=last_read))
@@ -166,8 +172,9 @@ impl ShareSession {
         if !partitions.fetched.contains(&key) {
             return Ok(None);
         }
-        if let Some(Err(error)) =
-            partitions.attached.get(&key).map(|attached| attached.share.0.check())
+
+        if let Some(attached) = partitions.attached.get(&key)
+            && let Err(error) = attached.share.0.check()
         {
             partitions.detach(&key);
             // After its offsets were altered, the partition is just loaded again.
@@ -175,6 +182,7 @@ impl ShareSession {
                 return Err(error);
             }
         }
+
         if !partitions.attached.contains_key(&key) {
             let share = attach()?;
             let waiter_index =
@@ -185,6 +193,7 @@ impl ShareSession {
                 .attached
                 .insert(key, AttachedPartition { share, waiter_index, _registrations });
         }
+
         let share = Arc::clone(&partitions.attached[&key].share.0);
         // The load may have failed before the registration.
         share.check()?;
@@ -206,18 +215,15 @@ impl ShareSession {
         settings: &ShareGroupSettings,
     ) -> Result<PendingSave, ErrorCode> {
         let partitions = self.partitions.lock();
-        partitions
-            .attached
-            .get(&key)
-            .ok_or(ErrorCode::INVALID_RECORD_STATE)?
-            .share
-            .acknowledge(self.id, ranges, settings)
+        let attached = partitions.attached.get(&key).ok_or(ErrorCode::INVALID_RECORD_STATE)?;
+        attached.share.acknowledge(self.id, ranges, settings)
     }
 
     /// Releases all locks, and ends a waiting fetch.
     pub(super) fn close(&self, settings: &ShareGroupSettings) {
         self.epoch.store(FINAL_EPOCH, Ordering::SeqCst);
         self.epoch_changed.notify_waiters();
+
         let partitions = std::mem::take(&mut *self.partitions.lock());
         for attached in partitions.attached.values() {
             attached.share.0.update(|state| state.records.release_locks_of(self.id, settings));

@@ -25,8 +25,11 @@ struct OpenTransaction {
 pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
     let mut open = BTreeSet::new();
     let mut reported = BTreeSet::new();
+
     loop {
         sleep(broker.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
+
+        // Ask only about transactions that were already open at the previous check.
         let mut unknown = Vec::new();
         let mut still_open = open_transactions(&broker).await;
         still_open
@@ -36,9 +39,11 @@ pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
                 unknown.push(old);
             }
         }
+
         // Read them again, because a transaction may have ended while the coordinators were asked.
         open = open_transactions(&broker).await;
         reported.retain(|transaction| open.contains(transaction));
+
         for hanging in unknown.into_iter().filter(|transaction| open.contains(transaction)) {
             let OpenTransaction {
                 partition: TopicPartition { topic, partition },
@@ -63,6 +68,7 @@ async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> 
         if partition.last_stable_offset() == partition.high_watermark() {
             continue;
         }
+
         let found = partition.with_leader_log(|log| {
             let transactions =
                 log.producer_state().producers().filter_map(|(producer_id, entry)| {
@@ -77,6 +83,7 @@ async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> 
         });
         open.extend(found.await.unwrap_or_default());
     }
+
     open
 }
 
@@ -84,6 +91,7 @@ async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> 
 async fn is_known(broker: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
     let snapshot = broker.metadata_cache.snapshot();
     let Some(topic) = snapshot.topic(TRANSACTION_STATE_TOPIC) else { return Some(false) };
+
     let coordinators: BTreeSet<i32> =
         topic.partitions().iter().map(|partition| partition.leader).collect();
     for coordinator in coordinators {
@@ -106,22 +114,27 @@ async fn is_known_to(
         });
         return Some(!listed.await.ok()?.is_empty());
     }
+
     let pool = &broker.transaction_channels.to_coordinators;
     let list =
         ListTransactionsRequest { producer_id_filters: vec![producer_id], ..Default::default() };
-    let mut listed = pool
-        .call(coordinator, BROKER_CLIENT_ID, 0, &list)
-        .await
-        .ok()
-        .filter(|listed| listed.error_code.is_ok())?;
+    let mut listed = pool.call(coordinator, BROKER_CLIENT_ID, 0, &list).await.ok()?;
+    if !listed.error_code.is_ok() {
+        return None;
+    }
+
     let Some(listed) = listed.transaction_states.pop() else { return Some(false) };
+
     let describe = DescribeTransactionsRequest { transactional_ids: vec![listed.transactional_id] };
     let described = pool.call(coordinator, BROKER_CLIENT_ID, 0, &describe).await.ok()?;
-    let state = described.transaction_states.first().filter(|state| state.error_code.is_ok())?;
-    Some(
-        state
-            .topics
-            .iter()
-            .any(|topic| topic.topic == name.topic && topic.partitions.contains(&name.partition)),
-    )
+    let state = described.transaction_states.first()?;
+    if !state.error_code.is_ok() {
+        return None;
+    }
+
+    let has_partition = state
+        .topics
+        .iter()
+        .any(|topic| topic.topic == name.topic && topic.partitions.contains(&name.partition));
+    Some(has_partition)
 }

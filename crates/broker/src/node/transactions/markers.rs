@@ -44,6 +44,7 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
     let mut written = BTreeSet::new();
     let mut backoff = MIN_BACKOFF;
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
+
     loop {
         // The response waits for the replication of the decision. Before that, the next coordinator
         // could decide differently.
@@ -53,13 +54,19 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
                 let results = send_to_leaders(&broker, marker, missing).await;
                 let done = results.iter().filter(|(_, code)| FINAL_RESULTS.contains(code));
                 written.extend(done.map(|(name, _)| name.clone()));
+
                 let Some(partition) = partitions.difference(&written).next() else {
                     return broker.transactions.complete_transaction(decided).await;
                 };
                 if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
                     let error = results.get(partition).unwrap_or(&ErrorCode::LEADER_NOT_AVAILABLE);
-                    tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a transaction marker: the transactional id is blocked until \
-                        a retry succeeds");
+                    tracing::warn!(
+                        transactional_id = decided.id,
+                        %partition,
+                        %error,
+                        "cannot write a transaction marker: the transactional id is blocked until \
+                         a retry succeeds"
+                    );
                 }
             }
             Err(_) if broker.transactions.is_deposed(&decided) => return,
@@ -67,6 +74,7 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
                 tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet")
             }
         }
+
         sleep(backoff).await;
         backoff = MAX_BACKOFF.min(2 * backoff);
     }
@@ -84,10 +92,12 @@ async fn send_to_leaders(
             by_leader.entry(leader.id).or_default().insert(name);
         }
     }
+
     let send = |(leader, partitions)| {
         broker.gate.guard(send_to_leader(Arc::clone(broker), leader, marker, partitions))
     };
     let mut requests: JoinSet<_> = by_leader.into_iter().map(send).collect();
+
     let mut all = BTreeMap::new();
     while let Some(results) = requests.join_next().await {
         all.extend(results.unwrap_or_default());
@@ -104,6 +114,7 @@ async fn send_to_leader(
     if leader == broker.config.node_id {
         return write_markers(&broker, marker, partitions, None).await;
     }
+
     let markers = vec![WritableTxnMarker {
         producer_id: marker.producer.id,
         producer_epoch: marker.producer.epoch,
@@ -115,6 +126,7 @@ async fn send_to_leader(
         coordinator_epoch: marker.end.coordinator_epoch,
         transaction_version: if marker.bumps_epoch { 2 } else { 0 },
     }];
+
     let channels = &broker.transaction_channels;
     let snapshot = broker.metadata_cache.snapshot();
     let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
@@ -131,6 +143,7 @@ async fn send_to_leader(
         channels.fence.record_failure(leader.id);
         return BTreeMap::new();
     };
+
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     let results = topics.flat_map(|topic| {
         topic.partitions.iter().map(|result| {
@@ -148,6 +161,7 @@ pub(crate) async fn write_markers(
     partitions: BTreeSet<TopicPartition>,
     sender: Option<&str>,
 ) -> BTreeMap<TopicPartition, ErrorCode> {
+    // Append all markers before waiting for any, so that they are replicated at the same time.
     let mut appended = Vec::with_capacity(partitions.len());
     for name in partitions {
         let is_current =
@@ -159,9 +173,13 @@ pub(crate) async fn write_markers(
         };
         appended.push((name, replication));
     }
+
     let mut results = BTreeMap::new();
     for (name, replication) in appended {
-        let result = async { replication?.await }.await;
+        let result = match replication {
+            Ok(replicated) => replicated.await,
+            Err(code) => Err(code),
+        };
         results.insert(name, result.err().unwrap_or(ErrorCode::NONE));
     }
     results
@@ -176,6 +194,7 @@ async fn append_marker(
     let partition = broker.replica_manager.partition(&name.topic, name.partition);
     let partition = partition
         .map_err(|code| broker.missing_replica_error(&name.topic, name.partition, code))?;
+
     if name.topic == OFFSETS_TOPIC {
         partition.check_leader(-1)?;
         return Ok(Box::pin(broker.groups.write_marker(name.partition, marker).await.receive()));
@@ -183,6 +202,7 @@ async fn append_marker(
     if is_internal_topic(&name.topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
+
     let now_ms = broker.clock.now_ms();
     let append = LeaderAppend {
         records: marker.to_batch(now_ms),
@@ -194,6 +214,7 @@ async fn append_marker(
         now: broker.replica_manager.now(),
     };
     let appended = partition.append(append).await.map_err(|rejection| rejection.code)?;
+
     let deadline = Instant::now() + REPLICATION_TIMEOUT;
     Ok(Box::pin(async move {
         timeout_at(deadline, partition.wait_for_replication(&appended))

@@ -1,4 +1,5 @@
-//! [`Verification`]: a leader appends a transactional batch only if the coordinator will send a marker for it (KIP-890).
+//! [`Verification`]: a leader appends a transactional batch only if the coordinator will send a
+//! marker for it (KIP-890).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,27 +43,24 @@ impl Verification<'_> {
     pub(crate) async fn run(&self, batches: Vec<(Arc<Partition>, i32)>) -> VerifiedPartitions {
         let config = &self.broker.config.transactions;
         let producer = self.producer;
-        if !self.adds_partitions
-            && !self
-                .broker
-                .configs
-                .broker_value("transaction.partition.verification.enable")
-                .unwrap_or(config.partition_verification)
-        {
+        if !self.adds_partitions && !self.is_verification_enabled() {
             return batches
                 .iter()
                 .map(|(partition, _)| (partition.name().clone(), Ok(None)))
                 .collect();
         }
+
         let is_v2 = self.adds_partitions && config.version >= 2;
         let mut verified = VerifiedPartitions::new();
         let mut unverified = BTreeSet::new();
+
         for (partition, sequence) in batches {
             let first_sequence = if is_v2 { 0 } else { sequence };
             let guard = partition.with_leader_log(move |log| {
                 log.begin_verification(producer.id, producer.epoch, first_sequence)
                     .map_err(|error| error_code(&error))
             });
+
             let check = guard.await.flatten().map(|guard| {
                 if guard.needs_coordinator {
                     unverified.insert(partition.name().clone());
@@ -78,6 +76,7 @@ impl Verification<'_> {
             });
             verified.insert(partition.name().clone(), check);
         }
+
         if !unverified.is_empty() {
             let (refused, error) = match self.ask_with_retries(&unverified).await {
                 Ok(missing) => (missing, ErrorCode::TRANSACTION_ABORTABLE),
@@ -85,7 +84,13 @@ impl Verification<'_> {
             };
             verified.extend(refused.into_iter().map(|name| (name, Err(error))));
         }
+
         verified
+    }
+
+    fn is_verification_enabled(&self) -> bool {
+        let dynamic = self.broker.configs.broker_value("transaction.partition.verification.enable");
+        dynamic.unwrap_or(self.broker.config.transactions.partition_verification)
     }
 
     async fn ask_with_retries(
@@ -95,6 +100,7 @@ impl Verification<'_> {
         let config = &self.broker.config.transactions;
         let started_at = Instant::now();
         let mut backoff = MIN_BACKOFF;
+
         loop {
             let error = match self.ask_coordinator(partitions).await {
                 Err(ErrorCode::PRODUCER_FENCED) => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
@@ -111,6 +117,7 @@ impl Verification<'_> {
                 ) => ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 response => return response,
             };
+
             if started_at.elapsed() >= config.add_partitions_timeout {
                 return Err(error);
             }
@@ -130,6 +137,7 @@ impl Verification<'_> {
         let coordinator =
             number.and_then(|number| snapshot.leader(TRANSACTION_STATE_TOPIC, number));
         let coordinator = coordinator.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+
         if coordinator.id == broker.config.node_id {
             let mode = if adds_partitions {
                 AddPartitionsMode::ByLeader
@@ -139,6 +147,7 @@ impl Verification<'_> {
             let add = AddPartitions { sender: producer, partitions: partitions.clone(), mode };
             return broker.transactions.add_partitions(transactional_id, add).await.receive().await;
         }
+
         let transactions = vec![AddPartitionsToTxnTransaction {
             transactional_id: transactional_id.to_owned(),
             producer_id: producer.id,
@@ -155,23 +164,25 @@ impl Verification<'_> {
             .to_coordinators
             .call(coordinator, BROKER_CLIENT_ID, VERSION, &request)
             .await;
-        let response = response
-            .ok()
-            .filter(|response| response.error_code.is_ok())
-            .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let response = match response {
+            Ok(response) if response.error_code.is_ok() => response,
+            _ => return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+        };
+
         let mut missing = partitions.clone();
         for topic in response.results_by_transaction.iter().flat_map(|result| &result.topic_results)
         {
             for result in &topic.results_by_partition {
                 match result.partition_error_code {
                     ErrorCode::NONE => {
-                        missing.remove(&TopicPartition::new(&topic.name, result.partition_index))
+                        missing.remove(&TopicPartition::new(&topic.name, result.partition_index));
                     }
-                    ErrorCode::TRANSACTION_ABORTABLE => continue,
+                    ErrorCode::TRANSACTION_ABORTABLE => {}
                     error => return Err(error),
-                };
+                }
             }
         }
+
         Ok(missing)
     }
 }
