@@ -58,6 +58,7 @@ impl DiskWriteMonitor {
 
     fn record_write(&self, began: u64, now: u64) {
         self.writing_since.store(0, Ordering::Relaxed);
+
         let took_ms = now.saturating_sub(began);
         if took_ms > SLOW_WRITE_MS {
             tracing::warn!(

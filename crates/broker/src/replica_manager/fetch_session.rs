@@ -111,9 +111,11 @@ impl FetchContext {
             session_id = request.session_id;
             partitions = sessions.lock().take_partitions(request, client, now)?;
         }
+
         let before = partitions.bytes;
         partitions.change(request);
         let bytes = partitions.bytes;
+
         if !is_incremental {
             let mut cache = sessions.lock();
             if cache.session_of(request.session_id, client).is_some() {
@@ -124,23 +126,25 @@ impl FetchContext {
                 session_id = cache.create_session(bytes, client, now, random_id);
             }
         }
-        if is_incremental && bytes == 0 && client.follower.is_none() {
+
+        let is_emptied = is_incremental && bytes == 0 && client.follower.is_none();
+        if is_emptied {
             // A client that has removed its last partition needs no session any more. This request
             // is then one without a session.
             sessions.lock().remove(std::mem::replace(&mut session_id, NO_SESSION));
             partitions.add_all(request);
         }
+
         partitions.clock.set(now);
         let fetch =
             Self { sessions: sessions.clone(), session_id, client, is_incremental, partitions };
-        if is_incremental
-            && session_id != NO_SESSION
-            && bytes != before
-            && !sessions.lock().resize(session_id, bytes)
-        {
+
+        let has_new_size = is_incremental && session_id != NO_SESSION && bytes != before;
+        if has_new_size && !sessions.lock().resize(session_id, bytes) {
             // The client sends a full request next, and gets a new session if there is room.
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
+
         drop_ended(sessions);
         Ok(fetch)
     }
@@ -153,8 +157,8 @@ impl FetchContext {
     /// Builds the response from the last read of each partition, and keeps the session. An
     /// incremental response omits unchanged partitions.
     pub(crate) fn finish(mut self, reads: Vec<PartitionRead>) -> Vec<FetchableTopicResponse> {
-        let follower = self.client.follower.filter(|_| self.session_id != NO_SESSION);
-        let responses = self.partitions.answered(reads, self.is_incremental, follower);
+        let follower = if self.session_id == NO_SESSION { None } else { self.client.follower };
+        let responses = self.partitions.build_response(reads, self.is_incremental, follower);
         self.keep_session();
         responses
     }
@@ -209,12 +213,14 @@ impl FetchSessionCache {
         let session = self
             .session_of(request.session_id, client)
             .ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+
         if session.next_epoch != request.session_epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
         if session.client != client {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
+
         // The client must not send the next request of a session before it has received the
         // response to the previous one.
         let partitions = session.partitions.take().ok_or(ErrorCode::INVALID_FETCH_SESSION_EPOCH)?;
@@ -236,12 +242,14 @@ impl FetchSessionCache {
         if !self.try_evict(bytes, client, now) {
             return NO_SESSION;
         }
+
         let session_id = loop {
             let id = random_id();
             if id > 0 && !self.sessions.contains_key(&id) {
                 break id;
             }
         };
+
         self.bytes += bytes;
         let session = FetchSession { next_epoch: 1, used_at: now, client, bytes, partitions: None };
         self.sessions.insert(session_id, session);
@@ -262,11 +270,13 @@ impl FetchSessionCache {
         if bytes > MAX_SESSION_BYTES {
             return false;
         }
+
         while self.sessions.len() >= MAX_SESSIONS || self.bytes + bytes > MAX_BYTES {
             let is_evictable = |session: &FetchSession| {
                 let is_unused = now.saturating_sub(session.used_at) > MIN_EVICTION;
                 is_unused || (client.follower.is_some() && session.client.follower.is_none())
             };
+
             let evictable = self.sessions.iter().filter(|(_, session)| is_evictable(session));
             let oldest = evictable.min_by_key(|(id, session)| (session.used_at, **id));
             let Some(id) = oldest.map(|(id, _)| *id) else { return false };
@@ -278,10 +288,14 @@ impl FetchSessionCache {
     /// Removes a follower's earlier sessions, because it needs only one. An older one is from
     /// before a restart of the follower, or from its previous role.
     fn remove_older_sessions_of(&mut self, client: FetchClient) {
-        if client.follower.is_some() {
-            let older = self.sessions.iter().filter(|(_, session)| session.client == client);
-            let older: Vec<i32> = older.map(|(id, _)| *id).collect();
-            older.into_iter().for_each(|id| self.remove(id));
+        if client.follower.is_none() {
+            return;
+        }
+
+        let older = self.sessions.iter().filter(|(_, session)| session.client == client);
+        let older: Vec<i32> = older.map(|(id, _)| *id).collect();
+        for id in older {
+            self.remove(id);
         }
     }
 
@@ -392,6 +406,7 @@ impl CachedPartitions {
                 self.forget(&topic, *partition);
             }
         }
+
         if !request.forgotten_topics_data.is_empty() {
             self.due.retain(|index| self.partitions[*index].is_some());
         }
@@ -411,6 +426,7 @@ impl CachedPartitions {
             }
             return self.set_due(index);
         }
+
         let new = CachedPartition {
             topic: topic.clone(),
             requested: requested.clone(),
@@ -420,6 +436,7 @@ impl CachedPartitions {
             registration: None,
             is_due: false,
         };
+
         let index = match self.free.pop() {
             Some(index) => index,
             None => {
@@ -464,6 +481,7 @@ impl CachedPartitions {
         for index in self.waiter.take_changed() {
             self.set_due(index);
         }
+
         for position in 0..self.due.len() {
             self.find(self.due[position], find);
         }
@@ -484,6 +502,7 @@ impl CachedPartitions {
         let Some(Some(cached)) = self.partitions.get_mut(index) else { return false };
         cached.partition = find(&cached.topic, cached.requested.partition);
         let Ok(partition) = &cached.partition else { return true };
+
         let is_known =
             cached.registration.as_ref().is_some_and(|known| partition.has_registered(known));
         if !is_known {
@@ -515,10 +534,12 @@ impl CachedPartitions {
         let waiter = self.waiter.clone();
         let mut bytes = 0_u64;
         let mut has_event = false;
+
         while !has_event && bytes < missing {
             for index in waiter.wait_for_changes().await {
                 has_event |= self.find(index, find);
                 self.set_due(index);
+
                 let Some(Some(cached)) = self.partitions.get_mut(index) else { continue };
                 let Ok(partition) = &cached.partition else { continue };
                 let before =
@@ -530,7 +551,7 @@ impl CachedPartitions {
     }
 
     /// Builds the response from the results of the last read.
-    fn answered(
+    fn build_response(
         &mut self,
         reads: Vec<PartitionRead>,
         is_incremental: bool,
@@ -540,9 +561,11 @@ impl CachedPartitions {
         let mut last_topic = None;
         let mut got_records = Vec::new();
         self.due.clear();
+
         for PartitionRead { index, data, is_idle } in reads {
             let Some(Some(cached)) = self.partitions.get_mut(index) else { continue };
-            let has_changed = cached.answered(&data);
+            let has_changed = cached.update_response_data(&data);
+
             // Do not keep deleted partitions in memory through idle sessions.
             let found = std::mem::replace(
                 &mut cached.partition,
@@ -556,12 +579,16 @@ impl CachedPartitions {
             } else if let (Ok(partition), Some(replica)) = (found, follower) {
                 partition.set_follower_idle(replica, &self.clock);
             }
+
             if is_incremental && !has_changed {
                 continue;
             }
-            match responses.last_mut().filter(|_| last_topic.as_ref() == Some(&cached.topic)) {
-                Some(response) => response.partitions.push(data),
-                None => responses.push(FetchableTopicResponse {
+
+            match responses.last_mut() {
+                Some(response) if last_topic.as_ref() == Some(&cached.topic) => {
+                    response.partitions.push(data)
+                }
+                _ => responses.push(FetchableTopicResponse {
                     topic: cached.topic.name.clone(),
                     topic_id: cached.topic.id,
                     partitions: vec![data],
@@ -569,6 +596,7 @@ impl CachedPartitions {
             }
             last_topic = Some(cached.topic.clone());
         }
+
         self.due.extend(got_records);
         responses
     }
@@ -582,7 +610,7 @@ impl CachedPartition {
 
     /// Whether the response must include this partition. Remembers the offsets as sent (Kafka:
     /// `CachedPartition.maybeUpdateResponseData`).
-    fn answered(&mut self, data: &PartitionData) -> bool {
+    fn update_response_data(&mut self, data: &PartitionData) -> bool {
         let current = ResponseOffsets {
             high_watermark: data.high_watermark,
             last_stable_offset: data.last_stable_offset,
@@ -592,6 +620,7 @@ impl CachedPartition {
         let redirected = data.preferred_read_replica >= 0;
         let has_changed =
             has_records(data) || failed || redirected || self.last_response != Some(current);
+
         // Errors are repeated in every response.
         self.last_response = (!failed).then_some(current);
         has_changed

@@ -35,12 +35,14 @@ impl ReplicaManager {
         if self.offline.swap(true, Ordering::SeqCst) {
             return;
         }
+
         // The partitions start with these high watermarks when the directory is back.
         let partitions = self.partitions();
         let known = partitions
             .iter()
             .map(|partition| (partition.name().clone(), partition.high_watermark()));
         self.high_watermarks.lock().extend(known);
+
         let mut next = HostedTopics::clone(&self.topics.load());
         for hosted in next.values_mut() {
             let offline =
@@ -48,6 +50,7 @@ impl ReplicaManager {
             *hosted = Arc::new(HostedTopic { id: hosted.id, partitions: offline.collect() });
         }
         self.topics.store(Arc::new(next));
+
         for partition in partitions {
             partition.go_offline();
         }
@@ -100,10 +103,22 @@ pub(super) fn delete_old_segments(log: &LogHandle, now_ms: i64, high_watermark: 
         Ok(count) => {
             let LogConfig { retention_ms, retention_bytes, .. } = *log.log().lock().config();
             let log_start_offset = log.reader().log_start_offset();
-            tracing::info!(partition = %log.topic_partition(), count, log_start_offset, retention_ms, retention_bytes, now_ms, "deleted old segments");
+            tracing::info!(
+                partition = %log.topic_partition(),
+                count,
+                log_start_offset,
+                retention_ms,
+                retention_bytes,
+                now_ms,
+                "deleted old segments"
+            );
         }
         Err(error) => {
-            tracing::error!(partition = %log.topic_partition(), %error, "old segments cannot be deleted: the next retention check tries again");
+            tracing::error!(
+                partition = %log.topic_partition(),
+                %error,
+                "old segments cannot be deleted: the next retention check tries again"
+            );
         }
     }
 }
@@ -111,9 +126,9 @@ pub(super) fn delete_old_segments(log: &LogHandle, now_ms: i64, high_watermark: 
 /// Deletes the logs that are not assigned to this broker. It was offline when the controller
 /// removed the replica, or the deletion failed.
 fn remove_stray_logs(logs: &LogManager, state: &ClusterState, node_id: i32) {
-    unassigned_logs(logs, state, node_id)
-        .iter()
-        .for_each(|log| delete(logs, log.topic_partition()));
+    for log in &unassigned_logs(logs, state, node_id) {
+        delete(logs, log.topic_partition());
+    }
 }
 
 /// Like [`remove_stray_logs`], for a broker that starts.
@@ -125,18 +140,28 @@ pub(crate) fn rename_stray_logs(logs: &LogManager, state: &ClusterState, node_id
     for log in unassigned_logs(logs, state, node_id) {
         let name = log.topic_partition();
         let own_id = log.log().lock().topic_id();
-        let known = [state.topics.get(&name.topic), state.deleting.get(&name.topic)];
-        if own_id.is_some_and(|id| known.iter().flatten().any(|topic| topic.id == id)) {
+        let topics = [state.topics.get(&name.topic), state.deleting.get(&name.topic)];
+        let is_known = topics.iter().flatten().any(|topic| Some(topic.id) == own_id);
+        if is_known {
             delete(logs, name);
             continue;
         }
+
         match logs.rename_stray_log(name) {
             Ok(dir) => {
-                tracing::warn!(partition = %name, ?dir, "the cluster state does not know the topic of this log: the log is renamed \
-                    and kept");
+                tracing::warn!(
+                    partition = %name,
+                    ?dir,
+                    "the cluster state does not know the topic of this log: the log is renamed \
+                     and kept"
+                );
             }
             Err(error) => {
-                tracing::error!(partition = %name, %error, "the log of an unknown topic cannot be renamed");
+                tracing::error!(
+                    partition = %name,
+                    %error,
+                    "the log of an unknown topic cannot be renamed"
+                );
             }
         }
     }

@@ -31,9 +31,9 @@ pub(crate) struct IntactLogs {
 impl IntactLogs {
     /// Whether the log has all records that it had in `broker_epoch`.
     pub(crate) fn contains(&self, partition: (Uuid, i32), broker_epoch: i64) -> bool {
-        self.open_since.is_some_and(|since| since <= broker_epoch)
-            || (self.clean_shutdown_epoch == Some(broker_epoch)
-                && self.unchanged.contains(&partition))
+        let has_stayed_open = self.open_since.is_some_and(|since| since <= broker_epoch);
+        let was_closed_cleanly = self.clean_shutdown_epoch == Some(broker_epoch);
+        has_stayed_open || (was_closed_cleanly && self.unchanged.contains(&partition))
     }
 }
 
@@ -96,12 +96,19 @@ impl ReplicaManager {
                 "replicas outside the ISR have no log yet: they fetch it from their leaders"
             );
         }
+
         if !missing.is_empty() {
             let dir = self.logs.dir().display();
             let count = missing.len();
             missing.truncate(MAX_NAMED_PARTITIONS);
-            tracing::warn!(%dir, count, first = missing.join(" "), "logs are missing: their records are lost unless another replica has them");
+            tracing::warn!(
+                %dir,
+                count,
+                first = missing.join(" "),
+                "logs are missing: their records are lost unless another replica has them"
+            );
         }
+
         IntactLogs {
             open_since: None,
             clean_shutdown_epoch: self.logs.clean_shutdown_epoch(),
@@ -109,11 +116,16 @@ impl ReplicaManager {
         }
     }
 
-    /// Blocking.
+    /// Describes the logs of the partitions that have no leader. Blocking.
     pub(crate) fn leaderless_logs(&self) -> LeaderlessLogs {
-        let partitions = self.partitions();
-        let leaderless = partitions.iter().filter(|partition| partition.leader().0 == NO_LEADER);
-        let described = leaderless.map(|partition| {
+        let mut logs = LeaderlessLogs::new();
+
+        for partition in &self.partitions() {
+            let (leader, _) = partition.leader();
+            if leader != NO_LEADER {
+                continue;
+            }
+
             let log = partition.log().log().lock();
             let described = LeaderlessLog {
                 leader_epoch: partition.leader_epoch(),
@@ -127,9 +139,10 @@ impl ReplicaManager {
                 },
                 epochs: log.leader_epochs().entries().to_vec(),
             };
-            ((partition.topic_id(), partition.name().partition), described)
-        });
-        described.collect()
+            logs.insert((partition.topic_id(), partition.name().partition), described);
+        }
+
+        logs
     }
 
     /// Truncates a damaged log before it follows its first leader, so that it fetches the missing
@@ -138,25 +151,35 @@ impl ReplicaManager {
         if next.leader == NO_LEADER {
             return;
         }
+
         let (integrity, before) = {
             let log = partition.log().log().lock();
             (log.integrity(), log.checkpointed_offsets())
         };
         let LogIntegrity::Damaged { from_offset } = integrity else { return };
+
         if !next.isr.contains(&self.node_id) {
-            if partition
-                .truncate_to(partition.leader_epoch(), from_offset, self.clock.now_ms())
-                .is_err()
-            {
+            let truncated =
+                partition.truncate_to(partition.leader_epoch(), from_offset, self.clock.now_ms());
+            if truncated.is_err() {
                 // The log reports a failure of the disk itself, and its directory goes offline.
                 return;
             }
             if let Err(error) = self.logs.checkpoint_truncation(partition.log(), before) {
-                tracing::error!(partition = %partition.name(), %error, "cannot write the checkpoints after a truncation");
+                tracing::error!(
+                    partition = %partition.name(),
+                    %error,
+                    "cannot write the checkpoints after a truncation"
+                );
             }
         }
+
         if let Err(error) = partition.log().log().lock().clear_damage() {
-            tracing::error!(partition = %partition.name(), %error, "cannot remove the marker of a damaged log");
+            tracing::error!(
+                partition = %partition.name(),
+                %error,
+                "cannot remove the marker of a damaged log"
+            );
         }
     }
 

@@ -122,9 +122,11 @@ impl ReplicaManager {
         let topics = ArcSwap::from_pointee(HostedTopics::default());
         let (queues, inbox) = ReplicationQueues::new();
         let high_watermarks = Mutex::new(logs.read_high_watermarks());
+
         let log_dir_failure = Arc::new(Notify::new());
         let failed = log_dir_failure.clone();
         logs.failures().on_failure(move || failed.notify_one());
+
         Self {
             node_id,
             logs,
@@ -291,6 +293,7 @@ impl ReplicaManager {
         let to_change = || topics.iter().filter(|topic| !topic.partitions.is_empty());
         let configs = self.configs.load();
         let mut logs = self.open_logs(topics, &next);
+
         for topic in to_change() {
             let hosted = match next.get(&topic.name) {
                 Some(hosted) if hosted.id == topic.id => HostedTopic::clone(hosted),
@@ -305,6 +308,7 @@ impl ReplicaManager {
             next.insert(topic.name.clone(), Arc::new(self.apply_roles(hosted, topic, &mut logs)));
         }
         self.topics.store(Arc::new(next));
+
         for LeaderAndIsrTopic { name, .. } in to_change() {
             // If the settings changed in the meantime, that change missed the new partitions, so
             // apply it now.
@@ -321,6 +325,7 @@ impl ReplicaManager {
         if self.is_offline() {
             return OpenedLogs::new();
         }
+
         let mut wanted = BTreeMap::new();
         for topic in topics {
             let config = self.log_config(&topic.name);
@@ -330,6 +335,7 @@ impl ReplicaManager {
                 if matches!(served, Some(HostedPartition::Online(_))) {
                     continue;
                 }
+
                 let topic_partition = TopicPartition::new(&*topic.name, *number);
                 self.forget_high_watermarks(&topic_partition);
                 wanted.insert(
@@ -338,6 +344,7 @@ impl ReplicaManager {
                 );
             }
         }
+
         self.logs.get_or_create_all(wanted, self.clock.now_ms())
     }
 
@@ -348,42 +355,58 @@ impl ReplicaManager {
         logs: &mut OpenedLogs,
     ) -> HostedTopic {
         let config = self.log_config(&topic.name);
+
         for (number, state) in &topic.partitions {
             if let Some(HostedPartition::Online(partition)) = hosted.partitions.get(number) {
                 self.repair_damage(partition, state);
                 partition.update_roles(state, self.now());
                 continue;
             }
+
             let topic_partition = TopicPartition::new(&*topic.name, *number);
             let Some(log) = logs.remove(&topic_partition) else {
                 hosted.partitions.insert(*number, HostedPartition::Offline);
                 continue;
             };
+
             let partition = match log {
                 Ok(log) => {
-                    let end = log.reader().log_end_offset();
-                    let known =
-                        self.high_watermarks.lock().get(&topic_partition).copied().unwrap_or(0);
-                    // Records below the log's start offset were deleted, so they were below the
-                    // high watermark.
-                    let known = known.max(log.reader().log_start_offset());
-                    let own = ReplicationState::new(self.node_id, self.lag_time_max, end, known);
-                    let queues = self.queues.clone();
-                    let disk_writes = self.disk_writes.clone();
-                    let partition = Partition::new(topic.id, log, own, queues, disk_writes);
+                    let partition = self.create_partition(topic.id, &topic_partition, log);
                     partition.update_config(|| config.clone(), self.now());
                     self.repair_damage(&partition, state);
                     partition.update_roles(state, self.now());
                     HostedPartition::Online(Arc::new(partition))
                 }
                 Err(error) => {
-                    tracing::error!(%topic_partition, %error, "cannot open the log of the partition: it stays offline");
+                    tracing::error!(
+                        %topic_partition,
+                        %error,
+                        "cannot open the log of the partition: it stays offline"
+                    );
                     HostedPartition::Offline
                 }
             };
             hosted.partitions.insert(*number, partition);
         }
+
         hosted
+    }
+
+    /// Creates a partition without a role, which starts with its checkpointed high watermark.
+    fn create_partition(
+        &self,
+        topic_id: Uuid,
+        name: &TopicPartition,
+        log: Arc<LogHandle>,
+    ) -> Partition {
+        let log_end_offset = log.reader().log_end_offset();
+        let checkpointed = self.high_watermarks.lock().get(name).copied().unwrap_or(0);
+        // Records below the log's start offset were deleted, so they were below the high watermark.
+        let high_watermark = checkpointed.max(log.reader().log_start_offset());
+
+        let state =
+            ReplicationState::new(self.node_id, self.lag_time_max, log_end_offset, high_watermark);
+        Partition::new(topic_id, log, state, self.queues.clone(), Arc::clone(&self.disk_writes))
     }
 
     /// Removes the checkpointed high watermark of a deleted log. After a crash, a new log with the
@@ -393,6 +416,7 @@ impl ReplicaManager {
         if !written.contains_key(new) || self.logs.get(new).is_some() {
             return;
         }
+
         written.retain(|name, _| self.logs.get(name).is_some());
         if let Err(error) = self.logs.checkpoint_high_watermarks(&written) {
             tracing::warn!(%error, "cannot remove deleted logs from replication-offset-checkpoint");
@@ -404,18 +428,17 @@ impl ReplicaManager {
     pub(crate) fn stop_replicas(&self, request: &StopReplica) {
         // In a controlled shutdown, this request can arrive before the last checkpoint, which sees
         // only the partitions that are served.
-        if request
-            .topics
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-            .any(|partition| !partition.delete)
-        {
+        let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+        let keeps_any_log = partitions.any(|partition| !partition.delete);
+        if keeps_any_log {
             self.checkpoint_high_watermarks();
         }
+
         self.remove_partitions(&request.topics).iter().for_each(HostedPartition::stop);
         for topic in &request.topics {
             self.notify_role_watch(&topic.name);
         }
+
         // Delete the log also if the replica was stopped before, or if the log directory has
         // failed: that frees space on a full disk. What cannot be deleted now is deleted as a stray
         // log when the directory is back.
@@ -433,6 +456,7 @@ impl ReplicaManager {
         let _changing = self.topics_lock.lock();
         let mut next = HostedTopics::clone(&self.topics.load());
         let mut withdrawn = Vec::new();
+
         for topic in topics {
             let Some(hosted) = next.get_mut(&topic.name) else { continue };
             let hosted = Arc::make_mut(hosted);
@@ -442,6 +466,7 @@ impl ReplicaManager {
                 next.remove(&topic.name);
             }
         }
+
         self.topics.store(Arc::new(next));
         withdrawn
     }
@@ -483,6 +508,7 @@ impl ReplicaManager {
         if self.is_offline() {
             return;
         }
+
         let mut written = self.high_watermarks.lock();
         let mut current = written.clone();
         // Keep the entries of logs that have no role yet since the start.
@@ -493,6 +519,7 @@ impl ReplicaManager {
                 .iter()
                 .map(|partition| (partition.name().clone(), partition.high_watermark())),
         );
+
         if *written == current {
             return;
         }
@@ -508,6 +535,7 @@ impl ReplicaManager {
             let partition = self.partition(&name.topic, name.partition).ok()?;
             Some(partition.high_watermark())
         };
+
         if let Err(error) = self.logs.clean_logs(self.clock.now_ms(), high_watermark) {
             tracing::error!(%error, "cannot write cleaner-offset-checkpoint");
         }
@@ -518,6 +546,7 @@ impl ReplicaManager {
         let dynamic = self.configs.broker_value("producer.id.expiration.ms");
         let expiration_ms = dynamic.unwrap_or(self.logs.producer_id_expiration_ms());
         let now_ms = self.clock.now_ms();
+
         for partition in self.partitions() {
             let mut log = partition.log().log().lock();
             log.set_producer_id_expiration(expiration_ms);

@@ -89,6 +89,7 @@ impl Watchers {
         if self.count.load(Ordering::SeqCst) == 0 {
             return;
         }
+
         let mut entries = self.entries.lock();
         for entry in entries.drain(..) {
             entry.is_listed.store(false, Ordering::Relaxed);

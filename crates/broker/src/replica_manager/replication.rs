@@ -62,6 +62,7 @@ impl Replication {
             tasks: BTreeMap::new(),
             leaders: HashMap::new(),
         };
+
         let gate = deps.gate.clone();
         let fetch = gate.spawn(fetchers.run(inbox.fetch));
         let isr = gate.spawn(AlterPartitionManager { deps, controller: None }.run(inbox.isr));
@@ -121,6 +122,7 @@ impl ReplicaFetcherManager {
                 deps.gate.spawn(FetcherTask::new(leader, deps.clone()).run(inbox)).abort_handle();
             FetcherHandle { commands, partitions: 0, task }
         });
+
         if self.leaders.insert(partition.name.clone(), leader).is_none() {
             handle.partitions += 1;
         }
@@ -130,6 +132,7 @@ impl ReplicaFetcherManager {
     fn unfollow(&mut self, name: TopicPartition) {
         let Some(leader) = self.leaders.remove(&name) else { return };
         let Some(handle) = self.tasks.get_mut(&leader) else { return };
+
         handle.partitions -= 1;
         if handle.partitions == 0 {
             self.tasks.remove(&leader);
@@ -169,8 +172,9 @@ impl FetcherTask {
     async fn run(mut self, mut commands: UnboundedReceiver<FetchCommand>) {
         loop {
             while let Ok(command) = commands.try_recv() {
-                self.take(command);
+                self.apply_command(command);
             }
+
             let manager = &self.deps.replica_manager;
             let now = manager.now();
             self.fetcher.set_broker_epoch(manager.broker_epoch());
@@ -180,18 +184,19 @@ impl FetcherTask {
                 tokio::select! {
                     biased;
                     command = commands.recv() => match command {
-                        Some(command) => self.take(command),
+                        Some(command) => self.apply_command(command),
                         None => return,
                     },
                     () = sleep(due.unwrap_or(RETRY_BACKOFF)) => {}
                 }
                 continue;
             };
+
             let exchange = exchange(&mut self.connection, &self.deps, self.leader, request);
             let exchange = await_response(self.leader, &mut self.response_timeout, exchange);
             tokio::select! {
                 biased;
-                response = exchange => self = match self.answered(response).await {
+                response = exchange => self = match self.apply_response(response).await {
                     Some(task) => task,
                     None => return,
                 },
@@ -200,7 +205,7 @@ impl FetcherTask {
                     self.connection = None;
                     self.fetcher.handle_cancelled();
                     match command {
-                        Some(command) => self.take(command),
+                        Some(command) => self.apply_command(command),
                         None => return,
                     }
                 }
@@ -208,7 +213,7 @@ impl FetcherTask {
         }
     }
 
-    fn take(&mut self, command: FetchCommand) {
+    fn apply_command(&mut self, command: FetchCommand) {
         match command {
             FetchCommand::Follow { partition, .. } => self.fetcher.add_partition(partition),
             FetchCommand::Unfollow(name) => self.fetcher.remove_partition(&name),
@@ -216,10 +221,11 @@ impl FetcherTask {
     }
 
     /// Applies a response, on a blocking thread unless it is a short copy into the page cache.
-    async fn answered(mut self, response: Option<FetcherResponse>) -> Option<Self> {
+    async fn apply_response(mut self, response: Option<FetcherResponse>) -> Option<Self> {
         if response.is_none() {
             self.connection = None;
         }
+
         if response.as_ref().is_some_and(|response| self.may_wait(response)) {
             let handled = blocking(move || {
                 self.handle(response);
@@ -227,6 +233,7 @@ impl FetcherTask {
             });
             return handled.await.ok();
         }
+
         let disk_writes = self.deps.replica_manager.disk_writes.clone();
         disk_writes.measure(|| self.handle(response));
         Some(self)
@@ -237,20 +244,29 @@ impl FetcherTask {
         let FetcherResponse::Fetch(response) = response else { return true };
         let manager = &self.deps.replica_manager;
         let now_ms = manager.clock.now_ms();
-        !manager.disk_writes.is_fast()
-            || response.responses.iter().any(|topic| {
-                let Some(name) = self.fetcher.topic_name(topic.topic_id) else { return false };
-                topic.partitions.iter().any(|data| {
-                    let partition =
-                        manager.partition_of(name, topic.topic_id, data.partition_index);
-                    // A truncation reads the producers' state from the log again.
-                    data.diverging_epoch.end_offset >= 0
-                        || partition.is_ok_and(|partition| {
-                            let records = data.records.as_deref().unwrap_or_default();
-                            partition.follower_append_may_wait(records, now_ms)
-                        })
-                })
-            })
+        if !manager.disk_writes.is_fast() {
+            return true;
+        }
+
+        for topic in &response.responses {
+            let Some(name) = self.fetcher.topic_name(topic.topic_id) else { continue };
+            for data in &topic.partitions {
+                // A truncation reads the producers' state from the log again.
+                if data.diverging_epoch.end_offset >= 0 {
+                    return true;
+                }
+
+                let partition = manager.partition_of(name, topic.topic_id, data.partition_index);
+                let records = data.records.as_deref().unwrap_or_default();
+                if partition
+                    .is_ok_and(|partition| partition.follower_append_may_wait(records, now_ms))
+                {
+                    return true;
+                }
+            }
+        }
+
+        false
     }
 
     fn handle(&mut self, response: Option<FetcherResponse>) {
@@ -299,11 +315,14 @@ async fn await_response(
         );
         return None;
     };
-    result
-        .inspect_err(
-            |error| tracing::debug!(leader, %error, "cannot fetch from the leader: trying again"),
-        )
-        .ok()
+
+    match result {
+        Ok(response) => Some(response),
+        Err(error) => {
+            tracing::debug!(leader, %error, "cannot fetch from the leader: trying again");
+            None
+        }
+    }
 }
 
 /// Returns the connection to a broker. Opens it if there is none.
@@ -348,22 +367,25 @@ impl AlterPartitionManager {
             if changes.is_empty() {
                 continue;
             }
-            let response = match response_timeout
-                .wait_for(self.send_until_controller_changes(&changes))
-                .await
-            {
+
+            let exchange = self.send_until_controller_changes(&changes);
+            let response = match response_timeout.wait_for(exchange).await {
                 Some(Ok(response)) => response,
                 Some(Err(error)) => {
-                    tracing::debug!(%error, "cannot send AlterPartition to the controller: trying again");
+                    tracing::debug!(
+                        %error,
+                        "cannot send AlterPartition to the controller: trying again"
+                    );
                     failed(ErrorCode::NETWORK_EXCEPTION)
                 }
                 None => failed(ErrorCode::REQUEST_TIMED_OUT),
             };
+
             if !response.error_code.is_ok() {
                 self.controller = None;
             }
-            let retry = self.answered(changes, &response);
-            if retry {
+            let must_retry = self.apply_response(changes, &response);
+            if must_retry {
                 sleep(RETRY_BACKOFF).await;
             }
         }
@@ -393,25 +415,27 @@ impl AlterPartitionManager {
                 sleep(CONTROLLER_CHECK_INTERVAL).await;
             }
         };
+
         tokio::select! {
             biased;
-            response = self.ask(changes) => response,
+            response = self.send(changes) => response,
             () = replaced => Ok(failed(ErrorCode::NOT_CONTROLLER)),
         }
     }
 
-    async fn ask(
+    async fn send(
         &mut self,
         changes: &[AlterPartitionItem],
     ) -> std::io::Result<AlterPartitionResponse> {
         let Some(id) = self.deps.metadata_cache.load().controller_id() else {
             return Ok(failed(ErrorCode::NOT_CONTROLLER));
         };
-        let mut connection = self
-            .controller
-            .take()
-            .filter(|(known, _)| *known == id)
-            .map(|(_, connection)| connection);
+
+        let mut connection = match self.controller.take() {
+            Some((connected_to, connection)) if connected_to == id => Some(connection),
+            _ => None,
+        };
+
         let request = self.request(changes);
         let response =
             connect(&mut connection, &self.deps, id).await?.call(ALTER_PARTITION_VERSION, &request);
@@ -437,6 +461,7 @@ impl AlterPartitionManager {
                 ..Default::default()
             });
         }
+
         let topics = topics
             .into_iter()
             .map(|(topic_id, partitions)| TopicData { topic_id, partitions })
@@ -450,7 +475,7 @@ impl AlterPartitionManager {
     }
 
     /// Passes the results to the partitions. Returns whether a change must be sent again.
-    fn answered(
+    fn apply_response(
         &self,
         changes: Vec<AlterPartitionItem>,
         response: &AlterPartitionResponse,
@@ -463,6 +488,7 @@ impl AlterPartitionManager {
                 topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)),
             );
         }
+
         for change in changes {
             let name = &change.partition;
             let partition = self.deps.replica_manager.partition_of(
@@ -471,6 +497,7 @@ impl AlterPartitionManager {
                 name.partition,
             );
             let Ok(partition) = partition else { continue };
+
             let result = match responses.get(&(change.topic_id, name.partition)) {
                 _ if !response.error_code.is_ok() => {
                     AlterPartitionResult::Failed(response.error_code)
@@ -483,10 +510,12 @@ impl AlterPartitionManager {
                 },
                 Some(response) => AlterPartitionResult::Failed(response.error_code),
             };
+
             tracing::debug!(partition = %name, ?result, "response to AlterPartition");
             retry |= matches!(result, AlterPartitionResult::Failed(_));
             partition.handle_alter_partition_response(&change.request, result, now);
         }
+
         retry
     }
 }
@@ -507,14 +536,14 @@ impl LocalLogs<'_> {
 
     /// Truncates a log, then its entries in the checkpoint files. Otherwise the files could mark
     /// offsets as deleted or compacted that new records use now.
-    fn cut(
+    fn run_truncation(
         &self,
         followed: &FollowedPartition,
-        cut: impl FnOnce(&Partition) -> Result<(), ErrorCode>,
+        truncate: impl FnOnce(&Partition) -> Result<(), ErrorCode>,
     ) -> Result<(), ErrorCode> {
         let partition = self.partition(followed)?;
         let before = partition.log().log().lock().checkpointed_offsets();
-        cut(&partition)?;
+        truncate(&partition)?;
         self.0
             .logs
             .checkpoint_truncation(partition.log(), before)
@@ -534,10 +563,12 @@ impl FollowerLogs for LocalLogs<'_> {
     ) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
         let partition = self.partition(followed)?;
+
         let is_behind = partition.reader().log_end_offset() < append.high_watermark;
         if is_behind && self.0.follower_quota.available(&followed.name, || self.0.now()).is_some() {
             self.0.follower_quota.record(append.records.len());
         }
+
         partition.append_as_follower(followed.leader_epoch, append, now_ms)
     }
 
@@ -551,12 +582,16 @@ impl FollowerLogs for LocalLogs<'_> {
         end: &EpochEndOffset,
     ) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
-        self.cut(followed, |partition| partition.truncate(followed.leader_epoch, end, now_ms))
+        self.run_truncation(followed, |partition| {
+            partition.truncate(followed.leader_epoch, end, now_ms)
+        })
     }
 
     fn truncate_to(&mut self, followed: &FollowedPartition, offset: i64) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
-        self.cut(followed, |partition| partition.truncate_to(followed.leader_epoch, offset, now_ms))
+        self.run_truncation(followed, |partition| {
+            partition.truncate_to(followed.leader_epoch, offset, now_ms)
+        })
     }
 
     fn truncate_fully_and_start_at(
@@ -565,7 +600,7 @@ impl FollowerLogs for LocalLogs<'_> {
         offset: i64,
     ) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
-        self.cut(followed, |partition| {
+        self.run_truncation(followed, |partition| {
             partition.truncate_fully_and_start_at(followed.leader_epoch, offset, now_ms)
         })
     }

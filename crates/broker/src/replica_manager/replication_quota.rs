@@ -1,4 +1,5 @@
-//! [`ReplicationQuota`]: limits the rate at which replicas catch up (KIP-73). Kafka: `ReplicationQuotaManager`.
+//! [`ReplicationQuota`]: limits the rate at which replicas catch up (KIP-73). Kafka:
+//! `ReplicationQuotaManager`.
 //!
 //! In-sync replicas are never throttled. Unlike in Kafka, their traffic does not count either, so
 //! it cannot starve a reassignment.
@@ -82,10 +83,12 @@ impl ReplicationQuota {
         else {
             return false;
         };
+
         let mut lists = self.lists.lock();
         if lists.version != snapshot.version {
             *lists = ParsedLists { version: snapshot.version, by_topic: BTreeMap::new() };
         }
+
         let replicas = lists
             .by_topic
             .entry(partition.topic.clone())

@@ -127,14 +127,17 @@ impl Partition {
         if !self.disk_writes.is_fast() {
             return None;
         }
+
         let log = self.log.log().try_lock()?;
         if log.leader_append_may_wait(&append.records, append.now_ms) {
             return None;
         }
+
         let records = ValidatedRecords::at_once(append.records.clone(), append.origin)?;
         if records.needs_recompression(log.config()) {
             return None;
         }
+
         Some(self.disk_writes.measure(|| self.append_to(log, append, Ok(records))))
     }
 
@@ -150,6 +153,7 @@ impl Partition {
         append: &LeaderAppend,
     ) -> Result<Appended, AppendRejection> {
         self.check_leader(-1)?;
+
         // Validate without the log's lock: it takes long for compressed records.
         let mut records = ValidatedRecords::new(append.records.clone(), append.origin);
         let mut log = self.log.log().lock();
@@ -159,6 +163,7 @@ impl Partition {
                 records?.recompress(&config, append.now_ms)
             });
         }
+
         self.append_to(log, append, records)
     }
 
@@ -169,11 +174,13 @@ impl Partition {
         records: Result<ValidatedRecords, StorageError>,
     ) -> Result<Appended, AppendRejection> {
         self.check_leader(-1)?;
+
         // Roles change under the log's lock, so this holds until the records are in the log.
         let led_since = self.led_since();
         if append.led_since.is_some_and(|decided_in| decided_in != led_since) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
+
         let (leader_epoch, in_sync, min_in_sync) = {
             let state = self.state.lock();
             (state.roles().leader_epoch, state.isr().len(), state.min_isr())
@@ -185,12 +192,14 @@ impl Partition {
             );
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
+
         // Kafka checks the size of a batch before its content.
         let size = append.records.len();
         let limit = usize::try_from(log.config().max_message_bytes).unwrap_or(0);
         let records = records.map_err(|error| {
             if size > limit { StorageError::MessageTooLarge { size, limit } } else { error }
         });
+
         let appended = records.and_then(|records| {
             #[cfg(any(test, feature = "simulation"))]
             self.report_unknown_sequence(&log, append);
@@ -204,6 +213,8 @@ impl Partition {
                     ErrorKind::InvalidRecord | ErrorKind::InvalidTimestamp
                 ) =>
             {
+                // The search for the offending records reads the whole batch again, so it runs
+                // without the log's lock.
                 let config = log.config().clone();
                 drop(log);
                 let refused_records =
@@ -213,12 +224,14 @@ impl Partition {
             }
             Err(error) => return Err(refusal(self.name(), &error)),
         };
+
         if !info.duplicate {
             let bytes = info.size_in_bytes as u64;
             let mut state = self.state.lock();
             // A coordinator's marker also makes earlier records readable.
             let nothing_waited = state.high_watermark() == info.first_offset
                 && append.origin == AppendOrigin::Client;
+
             let changes = state.record_leader_append(log.log_end_offset(), append.now);
             self.progress.add_appended(bytes);
             if nothing_waited && state.high_watermark() == log.log_end_offset() {
@@ -231,9 +244,11 @@ impl Partition {
             } else {
                 self.publish(&state, &changes);
             }
+
             drop((state, log));
             self.waiting.wake();
         }
+
         Ok(Appended { info, led_since })
     }
 }

@@ -118,18 +118,21 @@ impl Partition {
         let log = self.log.log().lock();
         let mut own = self.state.lock();
         // Another broker may have led in an epoch that this one has missed.
-        let led = own.role() == Role::Leader && own.roles().leader_epoch >= state.leader_epoch - 1;
+        let continues_leading =
+            own.role() == Role::Leader && own.roles().leader_epoch >= state.leader_epoch - 1;
         let Some(changes) = own.update_roles(roles(state), log.log_end_offset(), now) else {
             return;
         };
+
         self.publish(&own, &changes);
         let role = own.role();
-        if role == Role::Leader && !led {
+        if role == Role::Leader && !continues_leading {
             // Store it under the lock of `state`, so that a reader that sees the new role sees this
             // epoch, too.
             self.led_since.store(i64::from(state.leader_epoch), Ordering::SeqCst);
         }
         drop(own);
+
         let command = match role {
             Role::Leader => {
                 log.assign_leader_epoch(state.leader_epoch);
@@ -145,6 +148,7 @@ impl Partition {
             }
             Role::Follower(_) => FetchCommand::Unfollow(self.name().clone()),
         };
+
         // Send it under the log's lock, so that the commands are in the order of the leader epochs.
         self.queues.send_fetch_command(command);
         drop(log);
@@ -185,7 +189,7 @@ impl Partition {
 
     /// The leader's epoch.
     pub(crate) fn leader_epoch(&self) -> i32 {
-        self.leader().1
+        self.state.lock().roles().leader_epoch
     }
 
     /// Checks that this broker leads the partition, and that the client has the current leader
@@ -203,6 +207,7 @@ impl Partition {
         if let Some(reason) = self.gone.get() {
             return Err(*reason);
         }
+
         let state = self.state.lock();
         let leader_epoch = state.roles().leader_epoch;
         if current_leader_epoch != -1 && current_leader_epoch < leader_epoch {
@@ -248,6 +253,7 @@ impl Partition {
             Some(_) => return Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
             None => {}
         }
+
         let state = self.state.lock();
         // If this broker was a follower since the append, it may have truncated the record.
         if state.role() != Role::Leader || self.led_since() != appended.led_since {
@@ -256,6 +262,7 @@ impl Partition {
         if state.high_watermark() <= appended.info.last_offset {
             return None;
         }
+
         let enough = state.maximal_isr_len() >= state.min_isr();
         Some(if enough { Ok(()) } else { Err(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) })
     }
@@ -280,6 +287,7 @@ impl Partition {
         if leader_epoch >= 0 && leader_epoch != state.roles().leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
+
         let changes = state.update_follower_fetch_state(fetch, now)?;
         self.apply_changes(&state, changes);
         Ok(())
@@ -318,9 +326,11 @@ impl Partition {
         if policy.compact && !policy.delete {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
+
         let high_watermark = self.high_watermark();
         let offset = if offset == HIGH_WATERMARK { high_watermark } else { offset };
         log.delete_records(offset, high_watermark).map_err(|error| error_code(&error))?;
+
         drop(log);
         self.wake_for_event();
         Ok(offset)
@@ -368,6 +378,7 @@ impl Partition {
         let changes = state.handle_alter_partition_response(request, result, now);
         self.apply_changes(&state, changes);
         drop(state);
+
         if is_altered {
             // A follower that is not in sync may be able to join the ISR with its waiting fetch:
             // process it again.
@@ -466,6 +477,7 @@ impl Partition {
         // An empty log may have to restart at the offset of the leader's first batch.
         let is_empty = reader.log_start_offset() == reader.log_end_offset();
         let _files = is_empty.then(|| self.log.change_files());
+
         self.follow(leader_epoch, |log| {
             log.append_as_follower(append.records, now_ms)?;
             let (changes, high_watermark) = {
@@ -474,6 +486,7 @@ impl Partition {
                     state.record_follower_append(log.log_end_offset(), append.high_watermark);
                 (changes, state.high_watermark())
             };
+
             if append.log_start_offset > log.log_start_offset() {
                 log.delete_records(append.log_start_offset, high_watermark)?;
             }
@@ -488,7 +501,7 @@ impl Partition {
         leader_end: &EpochEndOffset,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
-        self.cut(leader_epoch, |log| {
+        self.run_truncation(leader_epoch, |log| {
             let offset = truncation_offset(&log.leader_epochs(), log.log_end_offset(), leader_end);
             log.truncate_to(offset, now_ms)
         })
@@ -501,7 +514,7 @@ impl Partition {
         offset: i64,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
-        self.cut(leader_epoch, |log| log.truncate_to(offset, now_ms))
+        self.run_truncation(leader_epoch, |log| log.truncate_to(offset, now_ms))
     }
 
     /// Deletes all records and restarts the log at `offset`.
@@ -511,11 +524,11 @@ impl Partition {
         offset: i64,
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
-        self.cut(leader_epoch, |log| log.truncate_fully_and_start_at(offset, now_ms))
+        self.run_truncation(leader_epoch, |log| log.truncate_fully_and_start_at(offset, now_ms))
     }
 
     /// Runs a truncation as a follower. It invalidates all open views of the partition.
-    fn cut(
+    fn run_truncation(
         &self,
         leader_epoch: i32,
         truncate: impl FnOnce(&mut Log) -> Result<(), StorageError>,
@@ -524,6 +537,7 @@ impl Partition {
         self.follow(leader_epoch, |log| {
             let old_end = log.log_end_offset();
             let high_watermark = self.high_watermark();
+
             self.truncation_steps.fetch_add(1, Ordering::SeqCst);
             let truncated = truncate(log);
             let partition = self.name();
@@ -534,15 +548,31 @@ impl Partition {
                 state.record_log_start(log.log_start_offset());
                 self.publish(&state, &Changes::default());
             }
+
             self.truncation_steps.fetch_add(1, Ordering::SeqCst);
+
             if end < high_watermark {
-                tracing::warn!(%partition, leader_epoch, old_end, end, high_watermark, "truncating the log below its high watermark: committed records are lost \
-                    unless the leader has them");
+                tracing::warn!(
+                    %partition,
+                    leader_epoch,
+                    old_end,
+                    end,
+                    high_watermark,
+                    "truncating the log below its high watermark: committed records are lost \
+                     unless the leader has them"
+                );
             } else if end < old_end {
-                tracing::info!(%partition, leader_epoch, old_end, end, "truncating the log to match the leader's");
+                tracing::info!(
+                    %partition,
+                    leader_epoch,
+                    old_end,
+                    end,
+                    "truncating the log to match the leader's"
+                );
             }
             truncated.map(|()| Changes::default())
         })?;
+
         self.wake_for_event();
         Ok(())
     }
@@ -565,6 +595,7 @@ impl Partition {
         if given_up || role == Role::Leader || current_epoch != leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
+
         match change(&mut log) {
             Ok(changes) => {
                 self.publish(&self.state.lock(), &changes);
@@ -575,7 +606,11 @@ impl Partition {
                 Ok(())
             }
             Err(error) => {
-                tracing::error!(partition = %log.topic_partition(), %error, "cannot apply the leader's records to the log");
+                tracing::error!(
+                    partition = %log.topic_partition(),
+                    %error,
+                    "cannot apply the leader's records to the log"
+                );
                 Err(error_code(&error))
             }
         }
@@ -600,6 +635,7 @@ impl Partition {
         if changes.high_watermark.is_some() {
             self.waiting.wake();
         }
+
         if let Some(request) = changes.alter_partition {
             let topic_id = self.topic_id;
             let partition = self.name().clone();

@@ -39,6 +39,7 @@ impl Partition {
         // transactions below them.
         let log = self.reader().view();
         preemption_point();
+
         PartitionView {
             high_watermark: high_watermark.max(log.log_start_offset()),
             last_stable_offset: last_stable_offset.max(log.log_start_offset()),
@@ -58,7 +59,9 @@ impl Partition {
 
     /// Reports a change to the simulation, if one is running.
     pub(super) fn report_to_world(&self, state: &ReplicationState) {
-        if let Some((world, _)) = world::current().filter(|_| self.gone.get().is_none()) {
+        if let Some((world, _)) = world::current()
+            && self.gone.get().is_none()
+        {
             world.observe_replica(state.node_id(), &self.replica_view_of(state), self.reader());
         }
     }
@@ -68,6 +71,7 @@ impl Partition {
     pub(super) fn report_unknown_sequence(&self, log: &Log, append: &LeaderAppend) {
         let Some((world, _)) = world::current() else { return };
         let Ok(batch) = BatchHeader::parse(&append.records) else { return };
+
         let producers = log.producer_state();
         // A marker brings an expired producer back, but without its sequence numbers.
         let entry = producers.last_entry(batch.producer_id).filter(|entry| {
@@ -80,6 +84,7 @@ impl Partition {
                 && batch.base_sequence <= entry.last_sequence()
                 && producers.find_duplicate(&batch).is_none()
         });
+
         if is_unknown && batch.base_sequence >= 0 {
             world.observe_unknown_sequence(&self.replica_view(), &batch, entry.is_some());
         }

@@ -166,8 +166,8 @@ pub(crate) fn divergence(
     fetch_offset: i64,
 ) -> Option<EpochEndOffset> {
     let (epoch, end_offset) = epochs.end_offset_for(last_fetched_epoch, log_end_offset)?;
-    (epoch < last_fetched_epoch || end_offset < fetch_offset)
-        .then_some(EpochEndOffset { epoch, end_offset })
+    let has_diverged = epoch < last_fetched_epoch || end_offset < fetch_offset;
+    has_diverged.then_some(EpochEndOffset { epoch, end_offset })
 }
 
 /// Returns the offset at which a follower must truncate its log. `leader_end` is the end of the
@@ -213,8 +213,7 @@ pub(crate) enum FetcherRequest {
 pub(crate) struct ReplicaFetcher {
     config: FetcherConfig,
     partitions: BTreeMap<TopicPartition, PartitionFetchState>,
-    /// For each topic: its name, and the number of followed partitions.
-    topics: BTreeMap<Uuid, (Arc<str>, usize)>,
+    topics: BTreeMap<Uuid, FollowedTopic>,
     in_flight: Option<InFlightFetch>,
     session: FetcherSession,
     /// Partitions that the next request may have to name.
@@ -224,6 +223,13 @@ pub(crate) struct ReplicaFetcher {
     /// Rotates the order of the partitions in requests without a session, so that all of them get a
     /// share of the response. In a session the leader does this.
     rotation: usize,
+}
+
+#[derive(Debug)]
+struct FollowedTopic {
+    name: Arc<str>,
+    /// The number of followed partitions.
+    partitions: usize,
 }
 
 /// What the leader's fetch session contains.
@@ -301,8 +307,11 @@ impl ReplicaFetcher {
     /// new leader epoch.
     pub(crate) fn add_partition(&mut self, partition: FollowedPartition) {
         self.remove_partition(&partition.name);
-        let topic = || (partition.name.topic.as_str().into(), 0);
-        self.topics.entry(partition.topic_id).or_insert_with(topic).1 += 1;
+
+        let new_topic =
+            || FollowedTopic { name: partition.name.topic.as_str().into(), partitions: 0 };
+        self.topics.entry(partition.topic_id).or_insert_with(new_topic).partitions += 1;
+
         self.changed.insert(partition.name.clone());
         let name = partition.name.clone();
         let state = PartitionFetchState {
@@ -323,10 +332,11 @@ impl ReplicaFetcher {
         self.session.forget(&mut removed);
         self.changed.remove(name);
         self.delayed.remove(&(removed.delayed_until, name.clone()));
+
         let id = removed.followed.topic_id;
-        if let Some((_, partitions)) = self.topics.get_mut(&id) {
-            *partitions -= 1;
-            if *partitions == 0 {
+        if let Some(topic) = self.topics.get_mut(&id) {
+            topic.partitions -= 1;
+            if topic.partitions == 0 {
                 self.topics.remove(&id);
             }
         }
@@ -334,7 +344,7 @@ impl ReplicaFetcher {
 
     /// The name of a topic with followed partitions.
     pub(crate) fn topic_name(&self, id: Uuid) -> Option<&str> {
-        self.topics.get(&id).map(|(name, _)| &**name)
+        self.topics.get(&id).map(|topic| &*topic.name)
     }
 
     /// Returns the next request, if none is in flight and a partition can be fetched.
@@ -346,6 +356,7 @@ impl ReplicaFetcher {
         if self.in_flight.is_some() {
             return None;
         }
+
         while let Some((due, name)) = self.delayed.pop_first() {
             if due > now {
                 self.delayed.insert((due, name));
@@ -353,6 +364,7 @@ impl ReplicaFetcher {
             }
             self.changed.insert(name);
         }
+
         self.list_offsets(logs, now).or_else(|| self.fetch(logs, now))
     }
 
@@ -382,9 +394,10 @@ impl ReplicaFetcher {
         if !matches!(in_flight, Some(InFlightFetch::Fetch)) || !response.error_code.is_ok() {
             return self.back_off_all(in_flight, now);
         }
+
         for topic in response.responses {
-            let Some((topic_name, _)) = self.topics.get(&topic.topic_id) else { continue };
-            let topic_name = topic_name.clone();
+            let Some(followed) = self.topics.get(&topic.topic_id) else { continue };
+            let topic_name = Arc::clone(&followed.name);
             for data in topic.partitions {
                 self.process_partition_data(
                     TopicPartition::new(&*topic_name, data.partition_index),
@@ -394,15 +407,14 @@ impl ReplicaFetcher {
                 );
             }
         }
+
         if response.session_id == 0 {
+            // The leader keeps no session, so the next request names all partitions again.
             self.reset_session();
+        } else {
+            self.session.epoch = self.session.epoch.checked_add(1).unwrap_or(1);
         }
         self.session.id = response.session_id;
-        self.session.epoch = match self.session.epoch {
-            _ if response.session_id == 0 => INITIAL_EPOCH,
-            i32::MAX => 1,
-            epoch => epoch + 1,
-        };
     }
 
     fn process_partition_data(
@@ -413,10 +425,9 @@ impl ReplicaFetcher {
         now: Duration,
     ) {
         let Some(state) = self.partitions.get_mut(&name) else { return };
-        let Some(requested_offset) = state.in_session.as_ref().map(|asked| asked.fetch_offset)
-        else {
-            return;
-        };
+        let Some(requested) = &state.in_session else { return };
+        let requested_offset = requested.fetch_offset;
+
         match state.process_partition_data(requested_offset, data, logs) {
             Ok(stays_in_session) => {
                 state.failures = 0;
@@ -440,11 +451,13 @@ impl ReplicaFetcher {
             Some(InFlightFetch::ListOffsets(asked)) => asked,
             other => return self.back_off_all(other, now),
         };
+
         for topic in response.topics {
             for data in topic.partitions {
                 let name = TopicPartition::new(&*topic.name, data.partition_index);
                 let Some(requested_offset) = asked.remove(&name) else { continue };
                 let Some(state) = self.partitions.get_mut(&name) else { continue };
+
                 let result = match data.error_code {
                     ErrorCode::NONE => state.handle_offset(requested_offset, data.offset, logs),
                     code => Err(code),
@@ -458,6 +471,7 @@ impl ReplicaFetcher {
                 }
             }
         }
+
         self.changed.extend(asked.into_keys());
     }
 
@@ -487,6 +501,7 @@ impl ReplicaFetcher {
             changed.rotate_left(first);
             self.rotation = self.rotation.wrapping_add(1);
         }
+
         let mut topics: Vec<FetchTopic> = Vec::new();
         for name in changed {
             let Some(state) = self.partitions.get_mut(&name) else { continue };
@@ -497,12 +512,14 @@ impl ReplicaFetcher {
                     continue;
                 }
             };
+
             if end.end_offset < state.leader_high_watermark && logs.is_over_quota(&state.followed) {
                 self.session.forget(state);
                 state.delayed_until = now + THROTTLE_PAUSE;
                 self.delayed.insert((state.delayed_until, name));
                 continue;
             }
+
             let partition = FetchPartition {
                 partition: name.partition,
                 current_leader_epoch: state.followed.leader_epoch,
@@ -516,20 +533,25 @@ impl ReplicaFetcher {
             if !self.session.update_partition(state, &partition) {
                 continue;
             }
-            match topics.last_mut().filter(|topic| topic.topic_id == state.followed.topic_id) {
-                Some(topic) => topic.partitions.push(partition),
+
+            match topics.last_mut() {
+                Some(topic) if topic.topic_id == state.followed.topic_id => {
+                    topic.partitions.push(partition)
+                }
                 // By id only: the versions with high watermarks and broker epochs have no topic
                 // names.
-                None => topics.push(FetchTopic {
+                _ => topics.push(FetchTopic {
                     topic_id: state.followed.topic_id,
                     partitions: vec![partition],
                     ..Default::default()
                 }),
             }
         }
+
         if self.session.partitions == 0 {
             return None;
         }
+
         self.in_flight = Some(InFlightFetch::Fetch);
         Some(FetcherRequest::Fetch(FetchRequest {
             replica_state: ReplicaState {
@@ -557,6 +579,7 @@ impl ReplicaFetcher {
         };
         let out_of_range: Vec<_> =
             self.changed.iter().filter(|name| is_out_of_range(name)).cloned().collect();
+
         let mut topics: Vec<ListOffsetsTopic> = Vec::new();
         let mut asked = BTreeMap::new();
         for name in out_of_range {
@@ -570,14 +593,15 @@ impl ReplicaFetcher {
                     continue;
                 }
             };
+
             let partition = ListOffsetsPartition {
                 partition_index: name.partition,
                 current_leader_epoch: state.followed.leader_epoch,
                 timestamp,
             };
-            match topics.last_mut().filter(|topic| topic.name == name.topic) {
-                Some(topic) => topic.partitions.push(partition),
-                None => {
+            match topics.last_mut() {
+                Some(topic) if topic.name == name.topic => topic.partitions.push(partition),
+                _ => {
                     topics.push(ListOffsetsTopic {
                         name: name.topic.clone(),
                         partitions: vec![partition],
@@ -586,6 +610,7 @@ impl ReplicaFetcher {
             }
             asked.insert(name, end);
         }
+
         if topics.is_empty() {
             return None;
         }
@@ -621,6 +646,7 @@ impl ReplicaFetcher {
                 asked
             }
         };
+
         for name in asked {
             self.back_off(&name, ErrorCode::NETWORK_EXCEPTION, now);
         }
@@ -629,11 +655,17 @@ impl ReplicaFetcher {
     /// Starts the backoff of a partition. Each failure doubles it.
     fn back_off(&mut self, name: &TopicPartition, code: ErrorCode, now: Duration) {
         let Some(state) = self.partitions.get_mut(name) else { return };
-        tracing::debug!(partition = %name, %code, "cannot replicate a partition: it is fetched again after a backoff");
+        tracing::debug!(
+            partition = %name,
+            %code,
+            "cannot replicate a partition: it is fetched again after a backoff"
+        );
+
         self.session.forget(state);
         let backoff = self.config.backoff.saturating_mul(1 << state.failures.min(20));
         state.failures = state.failures.saturating_add(1);
         state.delayed_until = now + backoff.min(self.config.backoff_max);
+
         self.changed.remove(name);
         self.delayed.insert((state.delayed_until, name.clone()));
     }
@@ -657,6 +689,7 @@ impl FetcherSession {
         } else {
             self.partitions += 1;
         }
+
         state.in_session = Some(asked.clone());
         true
     }
@@ -696,6 +729,7 @@ impl PartitionFetchState {
         if end.end_offset != requested_offset {
             return Ok(false);
         }
+
         match data.error_code {
             ErrorCode::NONE if data.diverging_epoch.end_offset >= 0 => {
                 logs.truncate(&self.followed, &data.diverging_epoch)?;
@@ -708,9 +742,11 @@ impl PartitionFetchState {
                 let is_uncompared = !self.is_confirmed
                     && data.log_start_offset == requested_offset
                     && end.last_epoch != Some(self.followed.leader_epoch);
-                if is_uncompared && end.high_watermark.max(end.start_offset) < requested_offset {
+                let has_uncommitted = end.high_watermark.max(end.start_offset) < requested_offset;
+                if is_uncompared && has_uncommitted {
                     logs.truncate_fully_and_start_at(&self.followed, requested_offset)?;
                 }
+
                 self.is_confirmed = true;
                 self.leader_high_watermark = data.high_watermark;
                 let append = FollowerAppend {
@@ -740,21 +776,26 @@ impl PartitionFetchState {
         if logs.log_end(&self.followed)?.end_offset != requested_offset {
             return Ok(());
         }
+
         match self.phase {
+            // The follower is not ahead of the leader, so it may be behind the leader's log start.
             FetchPhase::OutOfRange { timestamp: LATEST_TIMESTAMP }
                 if offset >= requested_offset =>
             {
                 self.phase = FetchPhase::OutOfRange { timestamp: EARLIEST_TIMESTAMP };
                 return Ok(());
             }
+            // The follower's log is longer than the leader's.
             FetchPhase::OutOfRange { timestamp: LATEST_TIMESTAMP } => {
                 logs.truncate_to(&self.followed, offset)?;
             }
+            // The leader has deleted the records that the follower needs next.
             FetchPhase::OutOfRange { .. } if offset > requested_offset => {
                 logs.truncate_fully_and_start_at(&self.followed, offset)?;
             }
             FetchPhase::OutOfRange { .. } | FetchPhase::Fetching => {}
         }
+
         self.phase = FetchPhase::Fetching;
         Ok(())
     }

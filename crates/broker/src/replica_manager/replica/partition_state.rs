@@ -132,11 +132,18 @@ struct Follower {
     /// Last time at which the follower had all records of the leader; `None` if never in this
     /// epoch.
     caught_up_at: Option<Duration>,
-    /// Time of the last fetch, and the leader's log end offset at that time.
-    last_fetch: Option<(Duration, i64)>,
+    last_fetch: Option<LastFetch>,
     /// Set while the follower has all records. Its requests then omit the partition, so the time of
     /// the session's last request counts for it.
     idle_session: Option<Arc<SessionClock>>,
+}
+
+/// A follower's last fetch. The later of two is the greater one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LastFetch {
+    at: Duration,
+    /// The leader's log end offset at that time.
+    leader_end: i64,
 }
 
 /// The time of the last request in a follower's fetch session (KIP-227).
@@ -167,7 +174,8 @@ impl Follower {
         if let Some(session) = self.idle_session.take() {
             let at = session.get();
             self.caught_up_at = self.caught_up_at.max(Some(at));
-            self.last_fetch = self.last_fetch.max(Some((at, self.log_end_offset)));
+            self.last_fetch =
+                self.last_fetch.max(Some(LastFetch { at, leader_end: self.log_end_offset }));
         }
     }
 }
@@ -208,13 +216,18 @@ impl ReplicationState {
         if roles.leader_epoch <= self.roles.leader_epoch {
             return None;
         }
-        if self.role != Role::Leader || roles.leader_epoch - 1 != self.roles.leader_epoch {
+
+        let continues_leading =
+            self.role == Role::Leader && roles.leader_epoch - 1 == self.roles.leader_epoch;
+        if !continues_leading {
             self.takeover_offset = log_end_offset;
         }
+
         self.roles = roles;
         self.pending_isr = None;
         self.log_end_offset = log_end_offset;
         self.high_watermark = self.high_watermark.min(log_end_offset);
+
         if self.roles.leader == self.node_id {
             Some(self.become_leader(now))
         } else {
@@ -231,6 +244,7 @@ impl ReplicationState {
         self.role = Role::Leader;
         self.epoch_start_offset = self.log_end_offset;
         self.isr = self.roles.isr.iter().copied().collect();
+
         let others = self.roles.replicas.iter().filter(|id| **id != self.node_id);
         let follower = |id: &i32| Follower {
             log_end_offset: UNKNOWN_OFFSET,
@@ -242,6 +256,7 @@ impl ReplicationState {
             idle_session: None,
         };
         self.followers = others.map(|id| (*id, follower(id))).collect();
+
         Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
     }
 
@@ -282,6 +297,7 @@ impl ReplicationState {
         if self.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
+
         let leader_end = self.log_end_offset;
         let Some(follower) = self.followers.get_mut(&fetch.replica) else {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -289,19 +305,23 @@ impl ReplicationState {
         if fetch.broker_epoch < follower.broker_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
+
         if fetch.offset >= leader_end {
             follower.caught_up_at = Some(now);
-        } else if let Some((at, end)) = follower.last_fetch.filter(|(_, end)| fetch.offset >= *end)
+        } else if let Some(last) = follower.last_fetch
+            && fetch.offset >= last.leader_end
         {
             // The follower has all records that existed at its previous fetch. Without this rule, a
             // busy leader would never have in-sync followers.
-            debug_assert!(end <= leader_end, "a leader's log does not shrink");
-            follower.caught_up_at = follower.caught_up_at.max(Some(at));
+            debug_assert!(last.leader_end <= leader_end, "a leader's log does not shrink");
+            follower.caught_up_at = follower.caught_up_at.max(Some(last.at));
         }
+
         follower.log_end_offset = fetch.offset;
         follower.broker_epoch = fetch.broker_epoch;
-        follower.last_fetch = Some((now, leader_end));
+        follower.last_fetch = Some(LastFetch { at: now, leader_end });
         follower.idle_session = None;
+
         let high_watermark = self.maybe_increment_high_watermark(now);
         Ok(Changes { high_watermark, alter_partition: self.maybe_expand_isr(fetch.replica) })
     }
@@ -309,9 +329,8 @@ impl ReplicationState {
     /// Marks a follower with all records as idle: its session's requests omit the partition from
     /// now on.
     pub(crate) fn set_follower_idle(&mut self, replica: i32, session: &Arc<SessionClock>) {
-        let leader_end = self.log_end_offset;
-        if let Some(follower) =
-            self.followers.get_mut(&replica).filter(|it| it.log_end_offset == leader_end)
+        if let Some(follower) = self.followers.get_mut(&replica)
+            && follower.log_end_offset == self.log_end_offset
         {
             follower.idle_session = Some(Arc::clone(session));
         }
@@ -350,6 +369,7 @@ impl ReplicationState {
         if self.role != Role::Leader || self.in_maximal_isr(replica) {
             return Changes::default();
         }
+
         if let Some(follower) = self.followers.get_mut(&replica) {
             follower.reset_fetch_state();
         }
@@ -361,14 +381,16 @@ impl ReplicationState {
         if self.role != Role::Leader {
             return Changes::default();
         }
+
         let high_watermark = self.maybe_increment_high_watermark(now);
-        let lagging = |id: &&i32| match self.followers.get(id) {
+
+        let is_lagging = |id: &&i32| match self.followers.get(id) {
             Some(follower) => {
                 follower.log_end_offset != self.log_end_offset && !self.is_caught_up(follower, now)
             }
             None => false,
         };
-        let keep: BTreeSet<i32> = self.isr.iter().filter(|id| !lagging(id)).copied().collect();
+        let keep: BTreeSet<i32> = self.isr.iter().filter(|id| !is_lagging(id)).copied().collect();
         let shrinks = self.pending_isr.is_none() && keep.len() < self.isr.len();
         Changes { high_watermark, alter_partition: shrinks.then(|| self.propose(keep)) }
     }
@@ -381,10 +403,11 @@ impl ReplicationState {
         result: AlterPartitionResult,
         now: Duration,
     ) -> Changes {
-        let current = self.pending_isr.as_ref().filter(|pending| pending.request == *request);
-        if self.role != Role::Leader || current.is_none() {
+        let is_pending = self.pending_alter_partition() == Some(request);
+        if self.role != Role::Leader || !is_pending {
             return Changes::default();
         }
+
         match result {
             AlterPartitionResult::Altered { leader_epoch, partition_epoch, isr } => {
                 // A newer leader epoch arrives with the controller's next LeaderAndIsr.
@@ -549,6 +572,7 @@ impl ReplicationState {
         if self.role != Role::Leader || self.isr.len() < self.min_isr() {
             return None;
         }
+
         let mut least = self.log_end_offset;
         for (id, follower) in &self.followers {
             // Wait for a follower that is about to join the ISR. Otherwise it may never catch up
@@ -559,9 +583,11 @@ impl ReplicationState {
                 least = least.min(follower.log_end_offset);
             }
         }
+
         if least <= self.high_watermark {
             return None;
         }
+
         self.high_watermark = least;
         Some(least)
     }
@@ -570,13 +596,12 @@ impl ReplicationState {
     /// `Partition.maybeExpandIsr`).
     fn maybe_expand_isr(&mut self, replica: i32) -> Option<AlterPartition> {
         let follower = self.followers.get(&replica)?;
-        let reached = self.high_watermark.max(self.epoch_start_offset);
-        if self.pending_isr.is_some()
-            || self.isr.contains(&replica)
-            || follower.log_end_offset < reached
-        {
+        let required_offset = self.high_watermark.max(self.epoch_start_offset);
+        let can_join = !self.isr.contains(&replica) && follower.log_end_offset >= required_offset;
+        if self.pending_isr.is_some() || !can_join {
             return None;
         }
+
         let mut isr = self.isr.clone();
         isr.insert(replica);
         Some(self.propose(isr))
