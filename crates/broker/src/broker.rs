@@ -101,6 +101,7 @@ impl Broker {
     pub async fn start(config: BrokerConfig) -> Result<Self, BrokerError> {
         config.validate()?;
         check_owner(&config.file_system, &config.data_dir, &[]).await?;
+
         let data_dir = lock_with_retries(&config.files(), &config.data_dir).await?;
         let faults = BrokerFaults::none(config.node_id);
         Self::start_on(config, data_dir, RegistryOwner::Alone, faults).await
@@ -129,6 +130,7 @@ impl Broker {
     pub async fn start_or_join(config: BrokerConfig) -> Result<StartedOrJoined, BrokerError> {
         config.validate()?;
         check_owner(&config.file_system, &config.data_dir, &[]).await?;
+
         let files = config.files();
         let until = Instant::now() + JOIN_TIMEOUT;
         loop {
@@ -142,11 +144,13 @@ impl Broker {
                 Err(error @ BrokerError::DataDirInUse { .. }) => error,
                 Err(error) => return Err(error),
             };
+
             // Another process is checking the directory, or its broker is starting or stopping. Try
             // again soon.
             if let DataDirState::Running(broker) = DataDirState::of(&config.data_dir)? {
                 return Ok(StartedOrJoined::Joined(broker));
             }
+
             if Instant::now() >= until {
                 return Err(in_use);
             }
@@ -174,39 +178,47 @@ impl Broker {
         warn_of_ignored_settings("the broker", &config.ignored_settings);
         let (security, config) = blocking(move || {
             let open = |listener: &ListenerConfig| ListenerSecurity::open(&config, &listener.name);
-            Ok((config.listeners.iter().map(open).collect::<Result<Vec<_>, _>>()?, config))
+            let security = config.listeners.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+            Ok((security, config))
         })
         .await?;
+
         let connector = BrokerConnector::new(faults.host.clone(), &security);
         if let RegistryOwner::Shared(registry) = &cluster
             && connector.has_configured_login()
         {
             check_login(&config, registry, &connector).await?;
         }
+
         let mut bound = Vec::new();
         for (listener, security) in config.listeners.iter().zip(security) {
             let is_for_clients = config.is_for_clients(&listener.name);
             bound.push(bind(listener, &faults.host, is_for_clients).await?.secured_by(security));
         }
+
         let listeners: Vec<BoundAddress> = bound.iter().map(to_bound_address).collect();
         let info = BrokerInfo {
             id: config.node_id,
             rack: config.rack.clone(),
             endpoints: listeners.iter().map(|listener| listener.advertised.clone()).collect(),
         };
+
         let is_member = matches!(cluster, RegistryOwner::Shared(_));
-        let own = info.clone();
+        let own_info = info.clone();
         let gate = TaskGate::new(Handle::current());
         let secured = bound
             .iter()
             .map(|listener| (listener.config.name.to_uppercase(), Arc::clone(&listener.security)))
             .collect();
         let context = blocking(move || {
-            let context = create_context(config, data_dir, own, &cluster, gate, faults, connector)?;
-            context.attach_listeners(secured).map(|()| context)
+            let context =
+                create_context(config, data_dir, own_info, &cluster, gate, faults, connector)?;
+            context.attach_listeners(secured)?;
+            Ok(context)
         })
         .await?;
         let context = Arc::new(context);
+
         let handler: Arc<dyn RequestHandler> = Arc::new(KafkaApis::new(context.clone()));
         let sockets = SocketServer::start(
             bound,
@@ -217,13 +229,18 @@ impl Broker {
             &context.clock,
         );
         let background = Background::start(&context);
+
         // Wait until the groups are loaded, so that the clients of a restarted broker do not get
         // COORDINATOR_LOAD_IN_PROGRESS.
         context.groups.runtime().wait_until_loaded().await;
         context.transactions.runtime().wait_until_loaded().await;
-        let period = context.registry.heartbeat_interval();
-        let membership = is_member.then(|| Membership::start(context.clone(), info, period));
+
+        let heartbeat_interval = context.registry.heartbeat_interval();
+        let membership =
+            is_member.then(|| Membership::start(context.clone(), info, heartbeat_interval));
+
         let broker = Self { sockets, background, membership, listeners, context };
+
         let context = broker.context.clone();
         let announcement = broker.announcement();
         let announced = blocking(move || {
@@ -235,10 +252,14 @@ impl Broker {
             // The start itself may have used up the reserve. Keep running, because clients can
             // connect without the announcement file.
             Err(error) if is_disk_full(&error) => {
-                tracing::warn!(%error, "other processes cannot find this broker by its data directory");
+                tracing::warn!(
+                    %error,
+                    "other processes cannot find this broker by its data directory"
+                );
             }
             other => other?,
         }
+
         tracing::info!(
             node_id = broker.node_id(),
             bootstrap = broker.bootstrap(),
@@ -276,8 +297,10 @@ impl Broker {
             assignments: Vec::new(),
             configs: Vec::new(),
         };
-        match self.context.controller.create_topics(vec![topic], false, CREATE_TIMEOUT).await.pop()
-        {
+
+        let mut results =
+            self.context.controller.create_topics(vec![topic], false, CREATE_TIMEOUT).await;
+        match results.pop() {
             Some(Err(error)) => {
                 Err(BrokerError::Refused { code: error.code, message: error.message })
             }
@@ -355,12 +378,14 @@ impl Broker {
     /// logs.
     pub async fn shutdown(self) -> Result<(), BrokerError> {
         let Self { sockets, background, membership, context, .. } = self;
+
         // A paused broker must run again for a controlled shutdown.
         context.gate.open();
         let withdrawn = context.data_dir.remove_announcement();
         if membership.is_some() {
             start_controlled_shutdown(&context).await;
         }
+
         context.replica_manager.complete_waiting_requests();
         context.groups.runtime().stop();
         context.transactions.runtime().stop();
@@ -368,6 +393,7 @@ impl Broker {
         // After the sockets, because the last acknowledgements still need it.
         context.share_coordinator.stop();
         drop(background);
+
         let is_member = membership.is_some();
         drop(membership);
         let closed = blocking(move || {
@@ -380,6 +406,7 @@ impl Broker {
                 .map_err(|error| BrokerError::Log(error.to_string()))
         })
         .await;
+
         tracing::info!("the broker is stopped");
         closed.and(withdrawn)
     }
@@ -395,18 +422,20 @@ async fn check_login(
     let view = registry.watch().borrow().clone();
     for (id, broker) in view.brokers.iter().filter(|(id, _)| **id != config.node_id) {
         let Some(endpoint) = broker.info.endpoint(config.inter_broker_listener()) else { continue };
-        match timeout(LOGIN_CHECK_TIMEOUT, connector.connect(*id, &endpoint.host, endpoint.port))
-            .await
-        {
+
+        let connecting = connector.connect(*id, &endpoint.host, endpoint.port);
+        match timeout(LOGIN_CHECK_TIMEOUT, connecting).await {
             Ok(Ok(_)) => break,
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::PermissionDenied => {
                 return Err(BrokerError::InvalidConfig(format!(
                     "cannot log in to broker {id}: {error}"
                 )));
             }
+            // A broker that cannot be reached says nothing about the login, so try the next one.
             Ok(Err(_)) | Err(_) => {}
         }
     }
+
     Ok(())
 }
 
@@ -505,6 +534,7 @@ fn to_bound_address(bound: &BoundListener) -> BoundAddress {
     let own_host = || local_address(bound.address).ip().to_string();
     let advertised_host =
         config.advertised_host.as_deref().and_then(bare_host).map(ToOwned::to_owned);
+
     let advertised = BrokerEndpoint {
         listener: config.name.clone(),
         host: advertised_host.unwrap_or_else(own_host),

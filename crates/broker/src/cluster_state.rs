@@ -63,6 +63,7 @@ impl ClusterState {
     pub fn partition(&self, topic: &str, number: i32) -> Option<&PartitionRegistration> {
         self.topics.get(topic)?.partition(number)
     }
+
     /// Whether the replica is assigned to `broker`. A broker must delete a log that is not assigned
     /// to it. Such a log remains if the broker was offline when the replica was moved or the topic
     /// was deleted.
@@ -169,8 +170,8 @@ impl PartitionRegistration {
 
     /// The replicas before the reassignment.
     pub fn original_replicas(&self) -> Vec<i32> {
-        let was = |id: &i32| !self.adding_replicas.contains(id);
-        self.replicas.iter().copied().filter(was).collect()
+        let is_original = |id: &i32| !self.adding_replicas.contains(id);
+        self.replicas.iter().copied().filter(is_original).collect()
     }
 }
 
@@ -189,18 +190,20 @@ pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
     if std::ptr::eq(old, new) {
         return changed;
     }
+
     let mut old = old.iter().peekable();
     for (key, value) in new {
         while let Some((removed, _)) = old.next_if(|(old_key, _)| *old_key < key) {
             changed.push((removed, None));
         }
-        if old
-            .next_if(|(old_key, _)| *old_key == key)
-            .is_none_or(|(_, old_value)| old_value != value)
-        {
+
+        let old_entry = old.next_if(|(old_key, _)| *old_key == key);
+        let is_unchanged = old_entry.is_some_and(|(_, old_value)| old_value == value);
+        if !is_unchanged {
             changed.push((key, Some(value)));
         }
     }
+
     changed.extend(old.map(|(removed, _)| (removed, None)));
     changed
 }

@@ -1,4 +1,5 @@
-//! [`MetadataCache`]: the state of the cluster as this broker knows it. All metadata responses come from it.
+//! [`MetadataCache`]: the state of the cluster as this broker knows it. All metadata responses come
+//! from it.
 //!
 //! Readers get the current [`MetadataSnapshot`], which never changes. An update creates a new one
 //! and replaces it (Kafka: `ZkMetadataCache`). So a lookup takes no lock, and each response has one
@@ -57,11 +58,13 @@ impl MetadataCache {
         let _update_lock = self.update_lock.lock();
         let before = self.snapshot();
         let next = before.updated(update)?;
+
         let is_gone = |id| next.topic_by_id(id).is_none();
         let is_any_gone = update
             .topics
             .iter()
             .any(|topic| before.topic(&topic.name).is_some_and(|old| is_gone(old.id)));
+
         self.snapshot.store(Arc::new(next));
         self.updated.notify_waiters();
         if is_any_gone {
@@ -316,15 +319,18 @@ impl MetadataSnapshot {
                 current: self.controller_epoch,
             });
         }
+
         let mut next = self.clone();
         next.controller_id = Some(update.controller_id);
         next.controller_epoch = update.controller_epoch;
+
         let brokers =
             update.live_brokers.iter().map(|broker| (broker.id, Arc::new(broker.clone())));
         next.brokers = Arc::new(brokers.collect::<BTreeMap<_, _>>());
         let racks =
             update.live_brokers.iter().filter_map(|broker| Some((broker.id, broker.rack.clone()?)));
         Arc::make_mut(&mut next.racks).extend(racks);
+
         for topic in &update.topics {
             next.apply(topic);
         }
@@ -332,38 +338,37 @@ impl MetadataSnapshot {
     }
 
     fn apply(&mut self, update: &TopicUpdate) {
+        let is_deleted = |partition: &PartitionUpdate| partition.leader == LEADER_DURING_DELETE;
+
         // A topic with the same name and another id is a new topic: remove everything of the old
         // one.
         let kept = match self.topics.get(&update.name) {
             Some(current) if current.id == update.id => current.partitions.clone(),
-            Some(_)
-                if update
-                    .partitions
-                    .iter()
-                    .all(|partition| partition.leader == LEADER_DURING_DELETE) =>
-            {
-                return;
-            }
+            // A late deletion of an earlier topic with this name must not remove the current one.
+            Some(_) if update.partitions.iter().all(is_deleted) => return,
             Some(current) => {
                 self.names.remove(&current.id);
                 Vec::new()
             }
             None => Vec::new(),
         };
+
         let mut partitions: BTreeMap<i32, PartitionMetadata> =
             kept.into_iter().map(|partition| (partition.partition, partition)).collect();
         for partition in &update.partitions {
-            if partition.leader == LEADER_DURING_DELETE {
+            if is_deleted(partition) {
                 partitions.remove(&partition.partition);
             } else {
                 partitions.insert(partition.partition, partition.clone());
             }
         }
+
         if partitions.is_empty() {
             self.topics.remove(&update.name);
             self.names.remove(&update.id);
             return;
         }
+
         let topic = TopicMetadata {
             name: update.name.clone(),
             id: update.id,

@@ -1,4 +1,5 @@
-//! [`ClientMemory`]: limits the memory that clients' requests, or the records in fetch responses, use on a broker.
+//! [`ClientMemory`]: limits the memory that clients' requests, or the records in fetch responses,
+//! use on a broker.
 //!
 //! A request reserves all of its memory at once, or waits without holding any. Otherwise two
 //! requests that each hold a half could wait for each other forever. If the client of a request
@@ -78,6 +79,7 @@ impl ClientMemory {
         if let Some(reservation) = self.try_reserve(bytes) {
             return reservation;
         }
+
         let is_small = bytes <= self.small_limit;
         let part = if is_small { &self.small } else { &self.large };
         let mut permit = Box::pin(part.free.clone().acquire_many_owned(part.permits(bytes)));
@@ -88,20 +90,22 @@ impl ClientMemory {
                 permit.await
             }
         };
+
         // Acquiring cannot fail, because the semaphores are never closed.
         self.reservation(bytes, is_small, permit.ok())
     }
 
     /// Reserves `bytes`, if they are free now.
     pub(crate) fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<MemoryReservation> {
-        let of_small = (bytes <= self.small_limit).then(|| self.small.try_take(bytes)).flatten();
-        match of_small {
-            Some(permit) => Some(self.reservation(bytes, true, Some(permit))),
-            None => self
-                .large
-                .try_take(bytes)
-                .map(|permit| self.reservation(bytes, false, Some(permit))),
+        if bytes <= self.small_limit
+            && let Some(permit) = self.small.try_take(bytes)
+        {
+            return Some(self.reservation(bytes, true, Some(permit)));
         }
+
+        // A small request may use the memory for large ones, but not the other way round.
+        let permit = self.large.try_take(bytes)?;
+        Some(self.reservation(bytes, false, Some(permit)))
     }
 
     /// Reserves as much of `wanted` as is free, without waiting. It uses the memory for large
@@ -110,6 +114,7 @@ impl ClientMemory {
         let modest = wanted.min(self.small_limit);
         let is_small = self.large.free.available_permits() < modest;
         let (part, wanted) = if is_small { (&self.small, modest) } else { (&self.large, wanted) };
+
         loop {
             let bytes = wanted.min(part.free.available_permits());
             // Another request may have reserved it in the meantime.
@@ -164,6 +169,7 @@ impl MemoryReservation {
     pub(crate) fn merge(&mut self, other: Self) {
         self.bytes += other.bytes;
         self.since = self.since.min(other.since);
+
         for (own, more) in [(&mut self.small, other.small), (&mut self.large, other.large)] {
             match (own.as_mut(), more) {
                 (Some(own), Some(more)) => own.merge(more),
@@ -176,22 +182,24 @@ impl MemoryReservation {
     /// Completes when other requests have waited too long for this memory, and its client was too
     /// slow: it has read or sent nothing since `progress`, or too little in total.
     pub(crate) async fn wait_until_overdue(&self, progress: Instant) {
-        let needed = Duration::from_millis(
+        let transfer_time = Duration::from_millis(
             (self.bytes as u64).saturating_mul(1000) / MIN_CLIENT_RATE as u64,
         );
-        sleep_until((progress + STALL_TIMEOUT).min(self.since + RESERVATION_GRACE_PERIOD + needed))
-            .await;
+        let stalled_at = progress + STALL_TIMEOUT;
+        let too_slow_at = self.since + RESERVATION_GRACE_PERIOD + transfer_time;
+        sleep_until(stalled_at.min(too_slow_at)).await;
+
         let mut long_waits = self.memory.long_waits.subscribe();
         let wanted = |wait: &LongWaits| {
-            wait.small > 0 && is_some(self.small.as_ref())
-                || wait.large > 0 && is_some(self.large.as_ref())
+            (wait.small > 0 && holds_memory(self.small.as_ref()))
+                || (wait.large > 0 && holds_memory(self.large.as_ref()))
         };
         // This cannot fail, because the sender exists as long as `self`.
         let _wanted = long_waits.wait_for(wanted).await;
     }
 }
 
-fn is_some(permit: Option<&OwnedSemaphorePermit>) -> bool {
+fn holds_memory(permit: Option<&OwnedSemaphorePermit>) -> bool {
     permit.is_some_and(|permit| permit.num_permits() > 0)
 }
 

@@ -37,10 +37,12 @@ impl DiskReserve {
         if self.is_allocated() {
             return Ok(());
         }
+
         let held = self.fs.allocate(&self.path, 2 * RESERVE_BYTES);
         let Err(error) = held.and_then(|()| self.fs.allocate(&self.path, RESERVE_BYTES)) else {
             return Ok(());
         };
+
         self.free();
         if is_disk_full(&error) {
             return Err(error);
@@ -70,7 +72,10 @@ impl DiskReserve {
     ) -> Result<T, E> {
         match write() {
             Err(error) if is_full(&error) && self.is_allocated() => {
-                tracing::warn!(path = %self.path.display(), "the disk is full: freeing the reserve");
+                tracing::warn!(
+                    path = %self.path.display(),
+                    "the disk is full: freeing the reserve"
+                );
                 self.free();
                 self.freed.notify_one();
                 write()

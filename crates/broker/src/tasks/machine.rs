@@ -25,6 +25,7 @@ impl Clock {
         if let Some((world, broker)) = super::world::current() {
             return world.wall_clock_ms(broker);
         }
+
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now_ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
         // Record timestamps are never negative.
@@ -51,8 +52,11 @@ fn random_bytes() -> [u8; 16] {
 pub(crate) fn random_uuid() -> Uuid {
     loop {
         let mut bytes: [u8; 16] = random_bytes();
+
+        // The bits of version 4 and of the variant, as in RFC 4122.
         bytes[6] = bytes[6] & 0x0f | 0x40;
         bytes[8] = bytes[8] & 0x3f | 0x80;
+
         let id = Uuid(bytes);
         if !id.is_zero() && !id.to_string().starts_with('-') {
             return id;
@@ -87,5 +91,6 @@ pub(crate) async fn blocking<T: Send + 'static>(
         }
         return Ok(work());
     }
+
     tokio::task::spawn_blocking(work).await
 }

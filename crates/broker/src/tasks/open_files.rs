@@ -33,12 +33,14 @@ pub(crate) fn max_connections_of(listeners: usize) -> usize {
 }
 
 fn connections_within(limit: Option<u64>) -> usize {
-    limit.map_or(usize::MAX, |limit| usize::try_from(limit - limit / 4).unwrap_or(usize::MAX))
+    let Some(limit) = limit else { return usize::MAX };
+    usize::try_from(limit - limit / 4).unwrap_or(usize::MAX)
 }
 
 fn log_files_within(limit: Option<u64>) -> usize {
-    let files = limit.map(|limit| (limit / 4).saturating_sub(RESERVE).max(MIN_LOG_FILES));
-    files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX))
+    let Some(limit) = limit else { return usize::MAX };
+    let files = (limit / 4).saturating_sub(RESERVE).max(MIN_LOG_FILES);
+    usize::try_from(files).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]

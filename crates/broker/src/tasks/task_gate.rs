@@ -72,8 +72,9 @@ impl TaskGate {
         let mut task = Box::pin(task);
         #[cfg(any(test, feature = "simulation"))]
         let broker = self.broker;
+
         poll_fn(move |context| {
-            if state.holds(context) {
+            if state.pauses_task(context) {
                 return Poll::Pending;
             }
             #[cfg(any(test, feature = "simulation"))]
@@ -101,10 +102,12 @@ impl TaskGate {
 }
 
 impl GateState {
-    fn holds(&self, context: &Context<'_>) -> bool {
+    /// Whether the gate is closed. If so, the task is woken when it opens.
+    fn pauses_task(&self, context: &Context<'_>) -> bool {
         if !self.is_closed.load(Ordering::Acquire) {
             return false;
         }
+
         let mut paused_tasks = self.paused_tasks.lock();
         // Check again under the lock: if the gate was opened in the meantime, this task would never
         // be woken.
