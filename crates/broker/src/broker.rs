@@ -479,7 +479,7 @@ pub(crate) async fn lock_with_retries(
     loop {
         match lock(fs, path).await {
             Err(BrokerError::DataDirInUse { .. }) if Instant::now() < until => {
-                sleep(RETRY_INTERVAL).await
+                sleep(RETRY_INTERVAL).await;
             }
             other => return other,
         }

@@ -586,7 +586,7 @@ impl CachedPartitions {
 
             match responses.last_mut() {
                 Some(response) if last_topic.as_ref() == Some(&cached.topic) => {
-                    response.partitions.push(data)
+                    response.partitions.push(data);
                 }
                 _ => responses.push(FetchableTopicResponse {
                     topic: cached.topic.name.clone(),

@@ -163,7 +163,7 @@ fn apply(registry: &mut RegistryState, change: ClusterChange) -> Option<()> {
             }
         }
         ClusterChange::Setting { resource, name, value } => {
-            registry.settings.set(&resource, &name, value)
+            registry.settings.set(&resource, &name, value);
         }
     }
     Some(())

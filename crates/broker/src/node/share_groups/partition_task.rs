@@ -109,7 +109,7 @@ impl SharePartitionTask {
         loop {
             let saved = self
                 .call::<ReadShareGroupStateRequest>(|read| {
-                    read.leader_epoch = self.share.leader_epoch
+                    read.leader_epoch = self.share.leader_epoch;
                 })
                 .await?;
             let deliveries = from_state_batches!(saved.state_batches);

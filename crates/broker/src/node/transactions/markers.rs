@@ -71,7 +71,7 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
             }
             Err(_) if broker.transactions.is_deposed(&decided) => return,
             Err(error) => {
-                tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet")
+                tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet");
             }
         }
 

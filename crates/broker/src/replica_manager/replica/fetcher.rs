@@ -536,7 +536,7 @@ impl ReplicaFetcher {
 
             match topics.last_mut() {
                 Some(topic) if topic.topic_id == state.followed.topic_id => {
-                    topic.partitions.push(partition)
+                    topic.partitions.push(partition);
                 }
                 // By id only: the versions with high watermarks and broker epochs have no topic
                 // names.

@@ -202,7 +202,7 @@ fn new_leader_knows_its_high_watermark_after_a_fetch() {
 fn append_decided_before_a_leader_change_is_rejected() {
     let manager = manager(&MemoryFileSystem::shared());
     let leads = |epoch, leader| {
-        manager.become_leader_or_follower(&[role(TOPIC, leader, epoch, &[OWN, OTHER])])
+        manager.become_leader_or_follower(&[role(TOPIC, leader, epoch, &[OWN, OTHER])]);
     };
     leads(1, OWN);
     let partition = manager.partition("t", 0).unwrap();

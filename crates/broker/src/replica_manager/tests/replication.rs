@@ -104,7 +104,7 @@ impl Trio {
             context.metadata_cache.update(&update).unwrap();
             let roles = roles.clone();
             tokio::task::spawn_blocking(move || {
-                context.replica_manager.become_leader_or_follower(&[roles])
+                context.replica_manager.become_leader_or_follower(&[roles]);
             })
             .await
             .unwrap();

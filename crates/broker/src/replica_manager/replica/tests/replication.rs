@@ -650,7 +650,7 @@ impl Cluster {
             // The controller gets registry changes with a delay. After a quick restart it sees only
             // the new broker epoch.
             _ if self.controller.is_some() && self.rng.random_bool(0.03) => {
-                self.report_live_brokers()
+                self.report_live_brokers();
             }
             4..20 => self.restart(id),
             20..28 => self.elect(Some(id)),
