@@ -109,7 +109,6 @@ pub struct PartitionRegistration {
     pub leader_epoch: i32,
     /// Increases with each change, including those that the leader requests (Kafka:
     /// `partitionEpoch`, `zkVersion`).
-    #[serde(default)]
     pub partition_epoch: i32,
     /// The replicas that a reassignment adds; a subset of `replicas`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

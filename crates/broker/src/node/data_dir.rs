@@ -45,7 +45,6 @@ pub struct RunningBroker {
     /// The addresses at which this machine reaches the brokers of `bootstrap`, in the same order.
     /// They differ from those if a broker advertises an address that is only valid elsewhere, such
     /// as the published port of its container.
-    #[serde(default)]
     pub local_addresses: Vec<SocketAddr>,
     /// The id of its process.
     pub pid: u32,

@@ -24,8 +24,8 @@ const KEEP_ALL: [(&str, &str); 3] = [
     ("offsets.retention.minutes", "2147483647"),
 ];
 
-/// The settings of one broker. Without [`RETENTION`], the directory is older than the file, and the
-/// missing settings are unknown.
+/// The settings of one broker. Without [`RETENTION`], the file was lost, or moved away because it
+/// was damaged, and the missing settings are unknown.
 type RememberedValues = BTreeMap<String, String>;
 
 /// Completes `configs` with the remembered settings, and saves the result. `has_data` is false in

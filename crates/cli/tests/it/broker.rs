@@ -265,7 +265,7 @@ fn command_01_cluster_remembers_its_retention() {
 fn command_02_directory_with_unknown_retention_keeps_everything() {
     let sandbox = Sandbox::new();
     sandbox.ok(&words("topics create -t t"));
-    // Earlier versions have not written this file.
+    // The user may move a damaged file away, as its error message advises.
     let _ = fs::remove_file(sandbox.data().join("retention.json"));
     let settings = settings_of_a_start(&sandbox, "-X log.retention.check.interval.ms=1000");
     assert_settings(&settings, &["log.retention.ms=-1", "offsets.retention.minutes=2147483647"]);

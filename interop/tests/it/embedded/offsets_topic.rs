@@ -117,14 +117,22 @@ async fn read_groups(bootstrap: &str) -> Result<GroupsWithOffsets> {
 async fn copy_topic_ids(kafka: &str, data: &Path) -> Result<()> {
     let mut topics = serde_json::Map::new();
     for topic in Admin::new(kafka)?.describe_topics([TOPIC, OFFSETS_TOPIC]).await?.all()? {
-        let partition = json!({"replicas": [1], "isr": [1], "leader": 1, "leader_epoch": 0});
-        topics.insert(
-            topic.name,
-            json!({"id": topic.id.to_string(), "partitions": vec![partition; topic.partitions.len()]}),
-        );
+        let partition = json!({
+            "replicas": [1], "isr": [1], "leader": 1, "leader_epoch": 0, "partition_epoch": 0,
+        });
+        let partitions = vec![partition; topic.partitions.len()];
+        topics.insert(topic.name, json!({"id": topic.id.to_string(), "partitions": partitions}));
     }
     let state = json!({"cluster_id": "copy", "controller_epoch": 1, "topics": topics});
-    let saved = json!({"version": 1, "next_producer_id": 0, "state": state});
+    let saved = json!({
+        "version": 2,
+        "next_broker_epoch": 1,
+        "next_producer_id": 0,
+        "state_version": 0,
+        "state": state,
+        "settings": [],
+    });
+    std::fs::write(data.join("controller.log"), "")?;
     Ok(std::fs::write(data.join("controller.json"), saved.to_string())?)
 }
 

@@ -29,7 +29,6 @@ const COPY_SUFFIX: &str = ".copy";
 
 /// The format of the snapshot.
 const VERSION: u32 = 2;
-const VERSION_WITHOUT_LOG: u32 = 1;
 
 /// The log may always grow to this size. Otherwise a small cluster would write a snapshot for
 /// nearly each change.
@@ -69,22 +68,19 @@ struct SavedState<'a> {
     settings: &'a DynamicSettings,
 }
 
+/// The only field that is read before the format of a snapshot is known.
 #[derive(Deserialize)]
-struct LoadedState {
+struct SnapshotHeader {
     version: u32,
-    #[serde(default = "first_broker_epoch")]
-    next_broker_epoch: i64,
-    next_producer_id: Option<i64>,
-    #[serde(default)]
-    state_version: u64,
-    state: serde_json::Value,
-    #[serde(default)]
-    settings: DynamicSettings,
 }
 
-/// The default for older state files of single brokers, which have no broker epochs.
-fn first_broker_epoch() -> i64 {
-    1
+#[derive(Deserialize)]
+struct LoadedState {
+    next_broker_epoch: i64,
+    next_producer_id: i64,
+    state_version: u64,
+    state: ClusterState,
+    settings: DynamicSettings,
 }
 
 impl RegistryStore {
@@ -106,10 +102,7 @@ impl RegistryStore {
         let Some(content) = self.read(&self.path)? else { return Ok(None) };
         let parsed = parse(&content);
         let is_intact = parsed.is_ok();
-        let (mut state, format) = parsed.or_else(|unreadable| self.load_copy(unreadable))?;
-        if format == VERSION_WITHOUT_LOG {
-            return Ok(Some(state));
-        }
+        let mut state = parsed.or_else(|unreadable| self.load_copy(unreadable))?;
 
         let log =
             self.read(&self.log)?.ok_or_else(|| self.corrupt(&self.log, "the file is missing"))?;
@@ -131,7 +124,7 @@ impl RegistryStore {
         Ok(Some(state))
     }
 
-    fn load_copy(&self, unreadable: Unreadable) -> Result<(RegistryState, u32), BrokerError> {
+    fn load_copy(&self, unreadable: Unreadable) -> Result<RegistryState, BrokerError> {
         let error = match unreadable {
             Unreadable::Damaged(error) => error,
             Unreadable::Version(version) => {
@@ -270,22 +263,19 @@ impl From<serde_json::Error> for Unreadable {
     }
 }
 
-/// Returns the state in a snapshot, and the version of its format.
-fn parse(content: &[u8]) -> Result<(RegistryState, u32), Unreadable> {
-    let read: LoadedState = serde_json::from_slice(content)?;
-    if !(VERSION_WITHOUT_LOG..=VERSION).contains(&read.version) {
-        return Err(Unreadable::Version(read.version));
+/// Returns the state in a snapshot.
+fn parse(content: &[u8]) -> Result<RegistryState, Unreadable> {
+    let SnapshotHeader { version } = serde_json::from_slice(content)?;
+    if version != VERSION {
+        return Err(Unreadable::Version(version));
     }
-    let next_broker_epoch = read.next_broker_epoch;
-    // Older files of single brokers have the producer id here.
-    let older = read.state.get("next_producer_id").and_then(serde_json::Value::as_i64);
-    let next_producer_id = read.next_producer_id.or(older).unwrap_or(0);
-    let cluster: ClusterState = serde_json::from_value(read.state)?;
-    let version = read.state_version;
-    let cluster = Arc::new(cluster);
-    let settings = read.settings;
-    Ok((
-        RegistryState { version, next_broker_epoch, next_producer_id, cluster, settings },
-        read.version,
-    ))
+
+    let loaded: LoadedState = serde_json::from_slice(content)?;
+    Ok(RegistryState {
+        version: loaded.state_version,
+        next_broker_epoch: loaded.next_broker_epoch,
+        next_producer_id: loaded.next_producer_id,
+        cluster: Arc::new(loaded.state),
+        settings: loaded.settings,
+    })
 }

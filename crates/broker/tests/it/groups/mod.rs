@@ -3,7 +3,6 @@
 mod share_groups;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster};
 use milena_protocol::messages::offset_commit_request::{
@@ -247,37 +246,6 @@ async fn group_version_is_a_finalized_feature() {
     let feature =
         response.finalized_features.iter().find(|feature| feature.name == "group.version");
     assert!(feature.unwrap().max_version_level == 1 && response.finalized_features_epoch >= 0);
-}
-
-fn copy_folder(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let from = entry.path();
-        let to = to.join(entry.file_name());
-        if from.is_dir() {
-            copy_folder(&from, &to);
-        } else {
-            std::fs::copy(from, to).unwrap();
-        }
-    }
-}
-
-/// A broker from before the coordinator runtime wrote the directory: kcat produced ten records, and
-/// read seven in the group `g`.
-#[tokio::test]
-async fn coordinator_40_old_data_directory_keeps_its_offsets() {
-    let dir = tempfile::tempdir().unwrap();
-    copy_folder(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-group-records"),
-        dir.path(),
-    );
-    for offset in [7, 8] {
-        let broker = start(dir.path()).await;
-        let mut client = Client::to(&broker).await;
-        assert_eq!(committed(&mut client, 0).await.0, offset);
-        client.call(9, &commit(&no_member(), &[(0, offset + 1)])).await;
-        broker.shutdown().await.unwrap();
-    }
 }
 
 #[tokio::test]

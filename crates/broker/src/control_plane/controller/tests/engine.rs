@@ -313,36 +313,11 @@ fn state_of_another_version_is_rejected() {
         dir.path(),
         "controller.json",
     );
-    for content in ["{\"version\":3,\"state\":{}}", "{\"version\":1,\"state\":{}}", "garbage"] {
+    for content in ["{\"version\":3,\"state\":{}}", "{\"version\":2,\"state\":{}}", "garbage"] {
         std::fs::write(dir.path().join("controller.json"), content).unwrap();
         let error = store.load().unwrap_err().to_string();
         assert!(error.contains("controller.json"), "{error}");
     }
-}
-
-#[test]
-fn state_without_broker_epochs_is_loaded() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut store = RegistryStore::new(
-        milena_storage::fs::RealFileSystem::shared(),
-        dir.path(),
-        "controller.json",
-    );
-    let partition = r#"{"replicas":[1],"isr":[1],"leader":1,"leader_epoch":4}"#;
-    let topic = format!(r#"{{"id":"{}","partitions":[{partition}]}}"#, Uuid([1; 16]));
-    let state = format!(
-        r#"{{"cluster_id":"c","controller_epoch":3,"next_producer_id":5,"topics":{{"t":{topic}}}}}"#
-    );
-    let file = format!(r#"{{"version":1,"state":{state}}}"#);
-    std::fs::write(dir.path().join("controller.json"), file).unwrap();
-    let state = store.load().unwrap().unwrap();
-    assert_eq!(
-        (state.next_broker_epoch, state.next_producer_id, state.cluster.controller_epoch),
-        (1, 5, 3)
-    );
-    let engine = elected(ClusterState::clone(&state.cluster), [1]);
-    let partition = &engine.state().topics["t"].partitions[0];
-    assert_eq!((partition.leader, partition.leader_epoch, partition.partition_epoch), (1, 5, 1));
 }
 
 #[test]

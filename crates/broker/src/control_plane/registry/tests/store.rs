@@ -193,24 +193,6 @@ fn registry_04_damaged_or_missing_log_is_an_error() {
     assert!(error.contains(LOG) && error.contains("missing"), "{error}");
 }
 
-#[test]
-fn registry_05_state_file_without_a_log_is_upgraded() {
-    let fs = MemoryFileSystem::shared();
-    let old = br#"{"version":1,"next_broker_epoch":7,"next_producer_id":9,
-        "state":{"cluster_id":"c","controller_epoch":0,"topics":{}}}"#;
-    write_file_atomically(&*fs, "cluster.json".as_ref(), old).unwrap();
-    let mut store = store(&fs);
-    let state = store.load().unwrap().unwrap();
-    assert_eq!(state, RegistryState { version: 0, ..history().remove(1) });
-    let next = after(&state, |state| set(state, Some("new")));
-    store.save(&next).unwrap();
-    assert!(
-        read_log(&fs).is_empty(),
-        "an older Milena would accept the old file and ignore the log"
-    );
-    assert_eq!(load(&fs), next);
-}
-
 #[cfg(unix)]
 #[test]
 fn only_the_owner_can_read_the_files() {
