@@ -69,7 +69,7 @@ impl NamedAction {
             }
             Some(("delay", by)) => parse_millis(by).map(Self::Delay),
             None if text == "lose-request" => Ok(Self::LoseRequest),
-            None if text == "lose-response" || text == "lose-answer" => Ok(Self::LoseResponse),
+            None if text == "lose-response" => Ok(Self::LoseResponse),
             None if text == "disconnect" => Ok(Self::Disconnect),
             None if text == "disconnect-after-handling" => Ok(Self::DisconnectAfterHandling),
             _ => Err("expected error=NAME, delay=MS, lose-request, lose-response, disconnect or \
