@@ -112,6 +112,13 @@ pub(super) enum Purpose {
     Client(RequestToken),
 }
 
+/// The correlation ids of the first and the last of a series of requests.
+#[derive(Clone, Copy, Debug)]
+struct CorrelationIds {
+    first: i32,
+    last: i32,
+}
+
 /// The requests in flight, at most max.in.flight.requests.per.connection.
 ///
 /// Responses arrive in the order of the requests that expect one. Write notifications arrive in the
@@ -131,7 +138,7 @@ pub(super) struct InFlightRequests {
     written_count: usize,
     /// The correlation ids of the first and the last acks=0 request on this connection. Even when
     /// such a request is complete, it may not have reached the broker yet.
-    unconfirmed_writes: Option<(i32, i32)>,
+    unconfirmed_writes: Option<CorrelationIds>,
     /// The correlation id of the last response that was [discarded](Self::discard_if_unexpected).
     last_discarded: Option<i32>,
 }
@@ -143,8 +150,8 @@ impl InFlightRequests {
 
     pub(super) fn push(&mut self, request: InFlightRequest) {
         if !request.expects_response {
-            let first = self.unconfirmed_writes.map_or(request.correlation_id, |(first, _)| first);
-            self.unconfirmed_writes = Some((first, request.correlation_id));
+            let first = self.unconfirmed_writes.map_or(request.correlation_id, |ids| ids.first);
+            self.unconfirmed_writes = Some(CorrelationIds { first, last: request.correlation_id });
         }
         self.queue.push_back(request);
     }
@@ -173,7 +180,10 @@ impl InFlightRequests {
     /// would need unlimited memory with Kafka, so any id counts that lies between the last
     /// discarded response and the last acks=0 request, unless a request waits for it.
     pub(super) fn discard_if_unexpected(&mut self, correlation_id: i32) -> bool {
-        let Some((first, last)) = &mut self.unconfirmed_writes else { return false };
+        let Some(CorrelationIds { first, last }) = &mut self.unconfirmed_writes else {
+            return false;
+        };
+
         // The ids start again at 0 after `i32::MAX`.
         let distance = |id: i32| id.wrapping_sub(*first) & i32::MAX;
         let is_awaited = self
@@ -182,6 +192,7 @@ impl InFlightRequests {
             .any(|request| request.expects_response && request.correlation_id == correlation_id);
         let is_discarded =
             correlation_id >= 0 && !is_awaited && distance(correlation_id) <= distance(*last);
+
         if is_discarded {
             *first = correlation_id;
             self.last_discarded = Some(correlation_id);
@@ -204,6 +215,7 @@ impl InFlightRequests {
         if self.written_count == 0 || self.oldest()?.expects_response {
             return None;
         }
+
         self.written_count -= 1;
         self.queue.pop_front()
     }
@@ -236,7 +248,9 @@ impl InFlightRequests {
     /// earlier acks=0 requests will also answer the last one. That request has no timeout any more,
     /// so the broker gets until `answer_by`.
     pub(super) fn may_lose_writes_until(&self, answer_by: Instant) -> Instant {
-        let Some((_, last)) = self.unconfirmed_writes else { return Instant::ORIGIN };
+        let Some(CorrelationIds { last, .. }) = self.unconfirmed_writes else {
+            return Instant::ORIGIN;
+        };
 
         if !self.queue.is_empty() {
             Instant::FAR_FUTURE

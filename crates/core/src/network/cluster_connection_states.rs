@@ -1,4 +1,5 @@
-//! [`ClusterConnectionStates`]: the [`NodeConnection`] of each broker and lane, and the owner of each socket. Kafka: `ClusterConnectionStates`.
+//! [`ClusterConnectionStates`]: the [`NodeConnection`] of each broker and lane, and the owner of
+//! each socket. Kafka: `ClusterConnectionStates`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,17 +79,19 @@ impl ClusterConnectionStates {
 
     /// Adds another connection to a known node.
     pub(super) fn add_lane(&mut self, node: NodeLane) {
-        if node.lane != Lane::Main
-            && !self.nodes.contains_key(&node)
-            && let Some(main) =
-                self.nodes.get(&node.id.into()).filter(|main| !main.broker.is_retiring)
-        {
-            let sizes = self.former_sizes.remove(&node).unwrap_or(self.initial_sizes);
-            let mut connection =
-                NodeConnection::new(Arc::clone(&main.broker.node), &self.router, sizes);
-            connection.broker.identity.clone_from(&main.broker.identity);
-            self.nodes.insert(node, connection);
+        if node.lane == Lane::Main || self.nodes.contains_key(&node) {
+            return;
         }
+        let Some(main) = self.nodes.get(&node.id.into()) else { return };
+        if main.broker.is_retiring {
+            return;
+        }
+
+        let sizes = self.former_sizes.remove(&node).unwrap_or(self.initial_sizes);
+        let mut connection =
+            NodeConnection::new(Arc::clone(&main.broker.node), &self.router, sizes);
+        connection.broker.identity.clone_from(&main.broker.identity);
+        self.nodes.insert(node, connection);
     }
 
     /// All connections to a node.
@@ -156,6 +159,7 @@ impl ClusterConnectionStates {
             let is_ready = *state == ConnectionState::Ready;
             let is_connecting = *state == ConnectionState::Connecting;
             let is_in_setup = is_connecting || *state == ConnectionState::CheckingApiVersions;
+
             let mut requests = channel.iter().flat_map(|channel| channel.in_flight.iter());
             assert_eq!(
                 channel.is_some(),
@@ -168,9 +172,11 @@ impl ClusterConnectionStates {
                 "{node:?} has requests too early"
             );
             assert!(!is_in_setup || connection.setup.deadline.is_some(), "{node:?} has no timeout");
+
             let open = channel.iter().map(|channel| channel.id).chain(race.sockets());
             sockets.extend(open.map(|id| (id, node)));
         }
+
         assert_eq!(
             sockets, self.by_connection,
             "the sockets of the nodes, and those whose events are handled"

@@ -22,6 +22,13 @@ const ADDRESS_STAGGER: Duration = Duration::from_millis(250);
 /// packets at growing intervals, and would notice late that a host is back.
 const ANEW_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A socket that is connecting.
+#[derive(Clone, Copy, Debug)]
+struct SocketAttempt {
+    connection: ConnectionId,
+    address: SocketAddr,
+}
+
 /// The connection attempts to one host.
 #[derive(Debug, Default)]
 pub(super) struct ConnectRace {
@@ -30,7 +37,7 @@ pub(super) struct ConnectRace {
     /// The addresses that were tried. The first one is the next to be tried again.
     tried: VecDeque<SocketAddr>,
     /// The sockets that are connecting, in the order in which they were started.
-    attempts: Vec<(ConnectionId, SocketAddr)>,
+    attempts: Vec<SocketAttempt>,
     /// The attempt that tries an address again. The next such attempt replaces it.
     retry_connection: Option<ConnectionId>,
     /// When to start the next attempt.
@@ -42,8 +49,9 @@ impl ConnectRace {
     pub(super) fn resolved(&mut self, addresses: Vec<SocketAddr>, last: Option<SocketAddr>) {
         self.tried.clear();
         self.untried = addresses.into_iter().take(ADDRESSES_MAX).collect();
-        if let Some(at) =
-            last.and_then(|last| self.untried.iter().position(|address| *address == last))
+
+        if let Some(last) = last
+            && let Some(at) = self.untried.iter().position(|address| *address == last)
         {
             let last = self.untried.remove(at);
             self.untried.extend(last);
@@ -60,6 +68,7 @@ impl ConnectRace {
         if new.is_empty() {
             return false;
         }
+
         self.tried.retain(|address| addresses.contains(address));
         self.untried.retain(|address| addresses.contains(address));
         self.untried.extend(new);
@@ -78,7 +87,7 @@ impl ConnectRace {
 
     /// The sockets that are connecting.
     pub(super) fn sockets(&self) -> impl Iterator<Item = ConnectionId> {
-        self.attempts.iter().map(|(connection, _)| *connection)
+        self.attempts.iter().map(|attempt| attempt.connection)
     }
 
     /// When to call [`next`](Self::next), or [`next_retry`](Self::next_retry) if all addresses were
@@ -91,8 +100,9 @@ impl ConnectRace {
     pub(super) fn next(&mut self, now: Instant) -> Option<SocketAddr> {
         let address = self.untried.pop_front()?;
         self.tried.push_back(address);
-        self.next_at =
-            Some(now + if self.untried.is_empty() { ANEW_INTERVAL } else { ADDRESS_STAGGER });
+
+        let delay = if self.untried.is_empty() { ANEW_INTERVAL } else { ADDRESS_STAGGER };
+        self.next_at = Some(now + delay);
         Some(address)
     }
 
@@ -103,7 +113,8 @@ impl ConnectRace {
         now: Instant,
     ) -> Option<(SocketAddr, Option<ConnectionId>)> {
         let before = self.retry_connection.take();
-        self.attempts.retain(|(connection, _)| Some(*connection) != before);
+        self.attempts.retain(|attempt| Some(attempt.connection) != before);
+
         let address = self.tried.pop_front()?;
         self.tried.push_back(address);
         self.next_at = Some(now + ANEW_INTERVAL);
@@ -112,7 +123,7 @@ impl ConnectRace {
 
     /// Adds the socket that connects to an address from [`next`](Self::next).
     pub(super) fn began(&mut self, connection: ConnectionId, address: SocketAddr) {
-        self.attempts.push((connection, address));
+        self.attempts.push(SocketAttempt { connection, address });
     }
 
     /// Adds the socket that connects to an address from [`next_retry`](Self::next_retry).
@@ -124,9 +135,10 @@ impl ConnectRace {
     /// Ends the race, because a socket is connected. Returns its address and the other sockets,
     /// which the caller closes.
     pub(super) fn won(&mut self, winner: ConnectionId) -> (Option<SocketAddr>, Vec<ConnectionId>) {
-        let address = self.attempts.iter().find(|(connection, _)| *connection == winner);
-        let address = address.map(|(_, address)| *address);
-        self.attempts.retain(|(connection, _)| *connection != winner);
+        let attempt = self.attempts.iter().find(|attempt| attempt.connection == winner);
+        let address = attempt.map(|attempt| attempt.address);
+
+        self.attempts.retain(|attempt| attempt.connection != winner);
         self.untried.clear();
         (address, self.end())
     }
@@ -134,16 +146,17 @@ impl ConnectRace {
     /// Handles a failed attempt. Returns whether to wait for the other attempts before trying the
     /// next address.
     pub(super) fn lost(&mut self, loser: ConnectionId) -> bool {
-        let was_last = self.attempts.last().is_some_and(|(connection, _)| *connection == loser);
-        self.attempts.retain(|(connection, _)| *connection != loser);
+        let was_last = self.attempts.last().is_some_and(|attempt| attempt.connection == loser);
+        self.attempts.retain(|attempt| attempt.connection != loser);
         self.retry_connection.take_if(|retry_connection| *retry_connection == loser);
+
         let is_next_due = was_last && self.has_untried();
         !is_next_due && !self.attempts.is_empty()
     }
 
     /// Removes the attempt that was started last. The caller closes its socket.
     pub(super) fn give_up_last(&mut self) -> Option<ConnectionId> {
-        self.attempts.pop().map(|(connection, _)| connection)
+        self.attempts.pop().map(|attempt| attempt.connection)
     }
 
     /// Ends the race. The caller closes the returned sockets. Addresses that were not tried remain
@@ -151,7 +164,7 @@ impl ConnectRace {
     pub(super) fn end(&mut self) -> Vec<ConnectionId> {
         self.next_at = None;
         self.retry_connection = None;
-        self.attempts.drain(..).map(|(connection, _)| connection).collect()
+        self.attempts.drain(..).map(|attempt| attempt.connection).collect()
     }
 }
 
@@ -166,38 +179,50 @@ pub(crate) struct OtherCluster<'a> {
 /// The addresses from the last DNS lookup, each with the other cluster that it has reported
 /// (behaviour metadata_61).
 #[derive(Debug, Default)]
-pub(super) struct OtherClusters(Vec<(SocketAddr, Option<Arc<str>>)>);
+pub(super) struct OtherClusters(Vec<AddressReport>);
+
+#[derive(Debug)]
+struct AddressReport {
+    address: SocketAddr,
+    /// The id of the other cluster, if the address has reported one.
+    cluster_id: Option<Arc<str>>,
+}
 
 impl OtherClusters {
     /// Takes the addresses of a new lookup. Moves those of other clusters to the end, so that each
     /// address gets its turn.
     pub(super) fn resolved(&mut self, addresses: &mut [SocketAddr]) {
         addresses.sort_by_key(|address| self.id_at(*address).is_some());
-        self.0 =
-            addresses.iter().map(|address| (*address, self.id_at(*address).cloned())).collect();
+
+        let report = |&address: &SocketAddr| AddressReport {
+            address,
+            cluster_id: self.id_at(address).cloned(),
+        };
+        self.0 = addresses.iter().map(report).collect();
     }
 
     pub(super) fn note(&mut self, address: SocketAddr, id: &Arc<str>) {
-        for (_, reported) in self.0.iter_mut().filter(|(known, _)| *known == address) {
-            *reported = Some(Arc::clone(id));
+        for report in self.0.iter_mut().filter(|report| report.address == address) {
+            report.cluster_id = Some(Arc::clone(id));
         }
     }
 
     pub(super) fn clear(&mut self) {
-        self.0.iter_mut().for_each(|(_, reported)| *reported = None);
+        self.0.iter_mut().for_each(|report| report.cluster_id = None);
     }
 
     pub(super) fn reported(&self) -> Option<OtherCluster<'_>> {
-        let (first, id) = self.0.iter().find_map(|(address, id)| Some((address, id.as_ref()?)))?;
+        let first = self.0.iter().find(|report| report.cluster_id.is_some())?;
+        let id = first.cluster_id.as_ref()?;
+
         // Brokers often listen on only one family: `localhost` refuses on ::1.
-        let mut family = self.0.iter().filter(|(address, _)| address.is_ipv4() == first.is_ipv4());
-        Some(OtherCluster {
-            id,
-            is_at_all_addresses: family.all(|(_, other)| other.as_ref() == Some(id)),
-        })
+        let mut family =
+            self.0.iter().filter(|report| report.address.is_ipv4() == first.address.is_ipv4());
+        let is_at_all_addresses = family.all(|report| report.cluster_id.as_ref() == Some(id));
+        Some(OtherCluster { id, is_at_all_addresses })
     }
 
     fn id_at(&self, address: SocketAddr) -> Option<&Arc<str>> {
-        self.0.iter().find(|(known, _)| *known == address)?.1.as_ref()
+        self.0.iter().find(|report| report.address == address)?.cluster_id.as_ref()
     }
 }

@@ -1,4 +1,5 @@
-//! [`ConnectionMetrics`]: the metrics and the `tracing` span of each connection. Kafka: `Selector.SelectorMetrics`.
+//! [`ConnectionMetrics`]: the metrics and the `tracing` span of each connection. Kafka:
+//! `Selector.SelectorMetrics`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,34 +68,38 @@ impl ConnectionMetrics {
                 self.connections.insert(connection, watched);
             }
             Command::Transmit { connection, frame, .. } => {
-                self.note_request(*connection, frame.len(), 1)
+                self.note_request(*connection, frame.len(), 1);
             }
             // Not counted as in flight, because some tokens have no reply.
             Command::Sasl { connection, command: SaslCommand::Transmit(parts) } => {
                 self.note_request(*connection, parts.iter().map(|part| part.0.len()).sum(), 0);
             }
-            Command::Close { connection } => {
-                if let Some(mut watched) =
-                    self.connections.remove(connection).filter(|watched| watched.is_open)
-                {
-                    self.client
-                        .observe(watched.node, Traffic::InFlight(-i64::from(watched.in_flight)));
-                    self.client.observe(watched.node, Traffic::Disconnected);
-                    let mut sensors = self.client.lock();
-                    watched.set_in_flight(&mut sensors, 0);
-                    sensors
-                        .client()
-                        .record(SensorId::ConnectionsClosed, 1.0)
-                        .record(SensorId::OpenConnections, -1.0);
-                }
-            }
+            Command::Close { connection } => self.note_close(*connection),
             _ => {}
         }
+    }
+
+    fn note_close(&mut self, connection: ConnectionId) {
+        let Some(mut watched) = self.connections.remove(&connection) else { return };
+        if !watched.is_open {
+            return;
+        }
+
+        self.client.observe(watched.node, Traffic::InFlight(-i64::from(watched.in_flight)));
+        self.client.observe(watched.node, Traffic::Disconnected);
+
+        let mut sensors = self.client.lock();
+        watched.set_in_flight(&mut sensors, 0);
+        sensors
+            .client()
+            .record(SensorId::ConnectionsClosed, 1.0)
+            .record(SensorId::OpenConnections, -1.0);
     }
 
     fn note_request(&mut self, connection: ConnectionId, bytes: usize, in_flight: u32) {
         let Some(watched) = self.connections.get_mut(&connection) else { return };
         self.client.observe(watched.node, Traffic::InFlight(in_flight.into()));
+
         let mut sensors = self.client.lock();
         watched.count_frame(&mut sensors, SensorId::Requests, bytes);
         watched.set_in_flight(&mut sensors, watched.in_flight + in_flight);
@@ -108,12 +113,16 @@ impl ConnectionMetrics {
             return;
         };
         let Some(watched) = self.connections.get_mut(connection) else { return };
+
+        // The first event of a connection is `Connected`. Each later one ends a request, if one is
+        // in flight.
         let traffic = if watched.is_open {
             Traffic::InFlight(-i64::from(watched.in_flight.min(1)))
         } else {
             Traffic::Connected
         };
         self.client.observe(watched.node, traffic);
+
         let mut sensors = self.client.at(now);
         if !std::mem::replace(&mut watched.is_open, true) {
             sensors
@@ -130,8 +139,10 @@ impl ConnectionMetrics {
     pub(super) fn note_response(&self, node: NodeId, request: &InFlightRequest, now: Instant) {
         let latency = now - request.sent_at;
         self.client.observe(node, Traffic::Response(request.api, latency));
+
         let mut sensors = self.client.at(now);
         sensors.node(node).time(SensorId::RequestLatency, latency);
+
         let of_api = match request.api {
             ApiKey::Produce => SensorId::ProduceLatency,
             ApiKey::Fetch | ApiKey::ShareFetch => SensorId::Fetches,
@@ -161,6 +172,7 @@ impl ConnectionMetrics {
     pub(super) fn note_login(&self, connection: ConnectionId, lacks_renewal: bool, now: Instant) {
         let Some(watched) = self.connections.get(&connection) else { return };
         tracing::debug!(parent: &watched.span, "the connection is ready");
+
         let mut sensors = self.client.at(now);
         let mut client = sensors.client();
         match watched.renewing_since {

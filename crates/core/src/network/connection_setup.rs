@@ -1,4 +1,5 @@
-//! [`ConnectionSetup`]: the timeouts of attempts to connect, and the backoff between them (KIP-580, KIP-601).
+//! [`ConnectionSetup`]: the timeouts of attempts to connect, and the backoff between them (KIP-580,
+//! KIP-601).
 
 use std::time::Duration;
 

@@ -53,6 +53,6 @@ impl HostAddresses {
     /// Handles the end of an established connection. If it has failed, the next attempt prefers
     /// another address.
     pub(super) fn note_end(&mut self, has_failed: bool) {
-        self.lost = self.connected.filter(|_| has_failed);
+        self.lost = if has_failed { self.connected } else { None };
     }
 }

@@ -13,6 +13,7 @@ const RELEASES: &str = include_str!("kafka_releases.tsv");
 fn first_release(api: ApiKey, version: i16) -> Option<&'static str> {
     let name = format!("{api:?}\t");
     let releases = RELEASES.lines().find_map(|line| line.strip_prefix(&name))?;
+
     releases.split(' ').find_map(|entry| {
         let (release, highest) = entry.split_once(':')?;
         (highest.parse::<i16>().ok()? >= version).then_some(release)
@@ -27,13 +28,15 @@ pub(super) fn explain_mismatch(
     broker: VersionRange,
     client: VersionRange,
 ) -> String {
-    let (problem, versions) = match broker.is_empty() {
-        true => (format!("the broker at {address} does not support {api:?}"), String::new()),
-        false => (
+    let (problem, versions) = if broker.is_empty() {
+        (format!("the broker at {address} does not support {api:?}"), String::new())
+    } else {
+        (
             format!("the broker at {address} does not support this form of {api:?}"),
             format!(" (the broker has versions {broker}, and the request needs {client})"),
-        ),
+        )
     };
+
     let release = match api {
         // All brokers have these two APIs. A KRaft controller does not, and its port is often next
         // to the broker's.
@@ -52,6 +55,7 @@ pub(super) fn explain_mismatch(
         _ if format!("{api:?}").contains("Share") => Some("4.2"),
         _ => first_release(api, client.min),
     };
+
     let needs_kraft = matches!(
         api,
         ApiKey::DescribeQuorum
@@ -66,6 +70,7 @@ pub(super) fn explain_mismatch(
         _ if needs_kraft => ", without ZooKeeper",
         _ => "",
     };
+
     match release {
         Some(release) => {
             format!("{problem}, which needs Kafka {release} or later{condition}{versions}")

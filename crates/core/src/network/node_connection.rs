@@ -1,5 +1,6 @@
-//! [`NodeConnection`]: one connection to a broker with its history. Each concern has a type of its own. This one holds the state of the
-//! connection, and answers the questions that need several of them.
+//! [`NodeConnection`]: one connection to a broker with its history. Each concern has a type of its
+//! own. This one holds the state of the connection, and answers the questions that need several of
+//! them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -54,8 +55,8 @@ pub(super) struct BrokerListing {
     pub(super) identity: Option<BrokerIdentity>,
     /// Whether this is a coordinator that the metadata does not list.
     pub(super) is_unlisted: bool,
-    /// Whether this is a bootstrap address that is no longer needed. It is used until a broker from
-    /// the metadata is ready.
+    /// Whether this is a bootstrap address that is no longer needed, or a removed broker with
+    /// requests in flight. Its connection stays usable, but is never opened again.
     pub(super) is_retiring: bool,
 }
 
@@ -134,21 +135,21 @@ impl NodeConnection {
 
     /// Whether the connection accepts requests.
     pub(super) fn is_ready(&self, now: Instant) -> bool {
-        self.state == ConnectionState::Ready
-            && now >= self.responsiveness.throttled_until
-            && self
-                .channel
-                .as_ref()
-                .is_some_and(|channel| now < channel.renew_at && !channel.may_be_misrouted)
+        let Some(channel) = &self.channel else { return false };
+
+        let is_throttled = now < self.responsiveness.throttled_until;
+        let takes_requests = now < channel.renew_at && !channel.may_be_misrouted;
+        self.state == ConnectionState::Ready && !is_throttled && takes_requests
     }
 
     /// When to log in again. The requests in flight must end first.
     pub(super) fn renew_at(&self) -> Instant {
-        let idle = self
-            .channel
-            .as_ref()
-            .filter(|channel| channel.handshake.is_done() && self.in_flight() == 0);
-        idle.map_or(Instant::FAR_FUTURE, |channel| channel.renew_at)
+        match &self.channel {
+            Some(channel) if channel.handshake.is_done() && self.in_flight() == 0 => {
+                channel.renew_at
+            }
+            _ => Instant::FAR_FUTURE,
+        }
     }
 
     /// When to close a connection that may lead to another broker. The requests in flight must end
@@ -201,11 +202,8 @@ impl NodeConnection {
 
     /// The earliest timeout of the requests in flight.
     pub(super) fn next_deadline(&self) -> Instant {
-        let deadline = self
-            .channel
-            .as_ref()
-            .and_then(|channel| channel.in_flight.next_deadline(self.responsiveness.moved_at));
-        deadline.unwrap_or(Instant::FAR_FUTURE)
+        let Some(channel) = &self.channel else { return Instant::FAR_FUTURE };
+        channel.in_flight.next_deadline(self.responsiveness.moved_at).unwrap_or(Instant::FAR_FUTURE)
     }
 
     /// The open connection, if it has this id.
@@ -218,39 +216,42 @@ impl NodeConnection {
     pub(super) fn unavailability(&self, now: Instant) -> Option<Arc<str>> {
         let address = &self.broker.address;
         if self.state == ConnectionState::Ready {
-            let oldest = self.oldest().filter(|_| self.responsiveness.is_unresponsive())?;
-            return Some(
-                format!("{address} has not responded for {:?}", elapsed(oldest.sent_at, now))
-                    .into(),
-            );
+            if !self.responsiveness.is_unresponsive() {
+                return None;
+            }
+            let waited = elapsed(self.oldest()?.sent_at, now);
+            return Some(format!("{address} has not responded for {waited:?}").into());
         }
+
         if let Some(cause) = self.outage.cause() {
             return Some(Arc::clone(cause));
         }
+
         let waited = elapsed(self.outage.began_at()?, now);
-        Some(match self.state {
+        let text = match self.state {
             ConnectionState::Connecting if self.addresses.race.is_empty() => {
-                format!("cannot connect to {address}: no answer from DNS for {waited:?}").into()
+                format!("cannot connect to {address}: no answer from DNS for {waited:?}")
             }
             ConnectionState::Connecting => format!(
                 "cannot connect to {address}: no answer to the connection request for {waited:?}"
-            )
-            .into(),
+            ),
             _ if self.awaits_credentials() => {
-                format!("cannot connect to {address}: {NO_CREDENTIALS}").into()
+                format!("cannot connect to {address}: {NO_CREDENTIALS}")
             }
             _ => format!(
                 "{address} accepts connections, but has not answered on them for {waited:?}"
-            )
-            .into(),
-        })
+            ),
+        };
+        Some(text.into())
     }
 
     /// Since when the connection could have received a response, but did not. `None` if no response
     /// is expected.
     pub(super) fn silent_since(&self) -> Option<Instant> {
-        let oldest = self.oldest().filter(|_| self.state == ConnectionState::Ready)?;
-        Some(self.responsiveness.silent_since(oldest))
+        if self.state != ConnectionState::Ready {
+            return None;
+        }
+        Some(self.responsiveness.silent_since(self.oldest()?))
     }
 
     /// When to look up the host's name again, because its open connection is silent. The host may
@@ -276,6 +277,7 @@ impl NodeConnection {
         if self.responsiveness.is_unresponsive() {
             return None;
         }
+
         match self.state {
             ConnectionState::Disconnected => None,
             ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
@@ -307,6 +309,7 @@ impl NodeConnection {
             self.setup.started_at = now;
             self.outage.begin(now);
         }
+
         self.setup.start_timeout(backoffs, rng, now);
         self.addresses.race.next(now)
     }
@@ -324,6 +327,7 @@ impl NodeConnection {
         let first_version = first_version.unwrap_or_else(handshake::newest_version);
         let handshake =
             Handshake::new(first_version, self.broker.identity.clone(), security, may_require_sasl);
+
         let (address, others) = self.addresses.race.won(socket);
         self.addresses.connected = address;
         self.channel = Some(Channel::new(socket, handshake, now));
@@ -337,16 +341,19 @@ impl NodeConnection {
         let Some(channel) = &mut self.channel else {
             return bug!("a handshake has ended without a socket");
         };
+
         // A repeated login must not keep an idle connection open.
         if self.state != ConnectionState::Ready {
             channel.last_used = now;
             self.setup.duration = now - self.setup.started_at;
         }
+
         self.state = ConnectionState::Ready;
         self.setup.note_ready();
         self.outage.end();
         self.addresses.other_clusters.clear();
         self.responsiveness.throttle_until(now + channel.handshake.throttle());
+
         let known = VersionRange::new(0, handshake::newest_version());
         self.next_handshake.first_version =
             channel.handshake.versions().latest(ApiKey::ApiVersions, known);
@@ -361,11 +368,13 @@ impl NodeConnection {
     ) {
         self.sizes.on_round_trip(now - request.sent_at);
         if request.measures_link() {
+            // The time on the link excludes the round trip, and the wait behind earlier requests.
             let started_at =
                 (request.sent_at + self.sizes.round_trip()).max(self.responsiveness.answered_at);
             self.sizes.on_produce_response(request.bytes, now - started_at);
             self.responsiveness.note_progress(now);
         }
+
         self.responsiveness.note_response(request, floor, now);
     }
 
@@ -389,6 +398,7 @@ impl NodeConnection {
                  way"
             ));
         }
+
         let asked = self.oldest().filter(|oldest| oldest.api == ApiKey::ApiVersions)?.version;
         self.next_handshake.first_version = if asked > 0 { Some(0) } else { None };
         let tls = if has_tls { "with" } else { "without" };
@@ -409,8 +419,10 @@ impl NodeConnection {
         if self.channel.is_some() {
             self.addresses.note_end(is_wanted);
         }
+
         self.state = ConnectionState::Disconnected;
         self.setup.note_end(is_wanted, backoffs, rng, now);
+
         // The broker mutes only the old connection. If the quota is still exceeded, its next
         // response says so.
         self.responsiveness.throttled_until = self.responsiveness.throttled_until.min(now);

@@ -101,6 +101,8 @@ impl ResponseTimes {
             self.estimate = Some(Estimate { mean: took, deviation: took / 2 });
             return;
         };
+
+        // The weights of 1/4 and 1/8 are those of RFC 6298.
         *deviation = (*deviation * 3 + mean.abs_diff(took)) / 4;
         *mean = (*mean * 7 + took) / 8;
     }

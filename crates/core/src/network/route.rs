@@ -44,8 +44,12 @@ impl Router {
         let is_broker = |(host, port): &(String, u16)| {
             *port == broker.port && host.eq_ignore_ascii_case(broker.host)
         };
-        let mapped = self.address_map.iter().find(|[advertised, _]| is_broker(advertised));
-        match (self.proxy.as_ref().map(borrow), mapped.map(|[_, reachable]| borrow(reachable))) {
+
+        let entry = self.address_map.iter().find(|[advertised, _]| is_broker(advertised));
+        let mapped = entry.map(|[_, reachable]| borrow(reachable));
+        let proxy = self.proxy.as_ref().map(borrow);
+
+        match (proxy, mapped) {
             (Some(proxy), mapped) => Route::Proxied { proxy, target: mapped.unwrap_or(broker) },
             (None, Some(mapped)) => Route::Mapped(mapped),
             (None, None) => Route::Direct,

@@ -76,6 +76,7 @@ impl Authenticate {
         if self.version.is_none() {
             return Ok(SaslCommand::Reply(SaslBytes(outcome.body.clone())));
         }
+
         let response = outcome.decode::<SaslAuthenticateRequest>()?;
         let code = response.error_code;
         if !code.is_ok() {
@@ -87,6 +88,7 @@ impl Authenticate {
             let hint = self.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
             return Err(self.failure(Some(code), &format!("{text}{hint}"), false));
         }
+
         let millis = u64::try_from(response.session_lifetime_ms).ok().filter(|millis| *millis > 0);
         self.session_lifetime = millis.map(Duration::from_millis);
         Ok(SaslCommand::Reply(SaslBytes(response.auth_bytes)))
@@ -130,8 +132,12 @@ impl HandshakeStep for Authenticate {
             None => {
                 let version =
                     latest(versions, ApiKey::SaslHandshake).ok_or_else(|| self.no_sasl(None))?;
-                self.version = latest(versions, ApiKey::SaslAuthenticate).filter(|_| version > 0);
-                return Ok(offer(&self.mechanism, self.version.map_or(0, |_| version)));
+                // After SaslHandshake 0, the broker expects the tokens without a request around
+                // them.
+                self.version =
+                    if version > 0 { latest(versions, ApiKey::SaslAuthenticate) } else { None };
+                let handshake_version = if self.version.is_some() { version } else { 0 };
+                return Ok(offer(&self.mechanism, handshake_version));
             }
         };
         Ok(Next::Act(HandshakeAction::AskMechanism(command)))
@@ -174,15 +180,20 @@ impl HandshakeStep for DetectSasl {
     ) -> Result<Next, HandshakeError> {
         const NO_SASL: Next = Next::Done { throttle: Duration::ZERO };
         let Some(outcome) = outcome else {
-            return Ok(latest(versions, ApiKey::SaslHandshake)
-                .map_or(NO_SASL, |version| offer("NONE", version)));
+            // No listener has this mechanism, so one with SASL answers with the list of its own.
+            return Ok(match latest(versions, ApiKey::SaslHandshake) {
+                Some(version) => offer("NONE", version),
+                None => NO_SASL,
+            });
         };
+
         let response = outcome.decode::<SaslHandshakeRequest>()?;
         if response.error_code != ErrorCode::UNSUPPORTED_SASL_MECHANISM
             || response.mechanisms.is_empty()
         {
             return Ok(NO_SASL);
         }
+
         let reason = format!(
             "this listener requires a login: try security.protocol={} with a sasl.mechanism of \
              [{}]",
@@ -231,5 +242,6 @@ pub(in crate::network) fn frame_token(
             (frame.slice(..end - size), frame.slice(end..))
         }
     };
+
     Ok(SaslCommand::Transmit([SaslBytes(before), token, SaslBytes(after)]))
 }

@@ -87,7 +87,7 @@ pub(super) enum HandshakeError {
     #[error("cannot encode the request: {0}")]
     Encode(#[from] EncodeError),
     #[error("the broker rejected ApiVersions: {}: {}", .0, .0.message())]
-    AuthenticationFailed(ErrorCode),
+    ApiVersionsRejected(ErrorCode),
     #[error("{reason}")]
     Authentication {
         code: Option<ErrorCode>,
@@ -189,6 +189,7 @@ impl Handshake {
                 HandshakeInput::Response(response) => step.next(Some(response), &mut self.versions),
                 HandshakeInput::Sasl(sasl_step) => step.handle_sasl_step(sasl_step),
             };
+
             match next? {
                 Next::Act(action) => return Ok(Some(action)),
                 Next::LoggedIn { session_lifetime } => self.session_lifetime = session_lifetime,
@@ -196,6 +197,7 @@ impl Handshake {
             }
             self.steps.pop_front();
         }
+
         Ok(None)
     }
 
@@ -266,15 +268,17 @@ impl HandshakeStep for NegotiateVersions {
     ) -> Result<Next, HandshakeError> {
         let Some(outcome) = outcome else { return Ok(self.ask(self.first_version)) };
         let code = outcome.decoder().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
+
         if code == ErrorCode::UNSUPPORTED_VERSION && outcome.version > 0 {
             // The response always has version 0. It contains the supported versions of ApiVersions,
             // or no versions if the broker is older than KIP-511.
             let response = ApiVersionsResponse::decode(&mut outcome.decoder(), 0)?;
             let offered = ranges(&response).find(|(key, _)| *key == ApiKey::ApiVersions as i16);
-            let lower = offered
-                .and_then(|(_, range)| range.intersect(VersionRange::new(0, outcome.version - 1)));
-            return Ok(self.ask(lower.map_or(0, |range| range.max)));
+            let older = VersionRange::new(0, outcome.version - 1);
+            let common = offered.and_then(|(_, range)| range.intersect(older));
+            return Ok(self.ask(common.map_or(0, |range| range.max)));
         }
+
         let response = ApiVersionsResponse::decode(&mut outcome.decoder(), outcome.version)?;
         match (code, &self.expected) {
             (ErrorCode::NONE, _) => {
@@ -289,7 +293,7 @@ impl HandshakeStep for NegotiateVersions {
             (ErrorCode::REBOOTSTRAP_REQUIRED, Some(expected)) => {
                 Err(HandshakeError::Misrouted { expected: expected.clone(), found: None })
             }
-            (code, _) => Err(HandshakeError::AuthenticationFailed(code)),
+            (code, _) => Err(HandshakeError::ApiVersionsRejected(code)),
         }
     }
 }
@@ -315,29 +319,39 @@ struct CheckCluster {
     expected: BrokerIdentity,
 }
 
+impl CheckCluster {
+    /// Asks for the cluster id, unless the broker has checked it already or is too old to have one.
+    fn ask(&self, versions: &NodeApiVersions) -> Next {
+        const NOTHING_TO_CHECK: Next = Next::Done { throttle: Duration::ZERO };
+
+        let is_checked =
+            self.expected.node.is_some() && versions.asked_in() >= FIRST_VERSION_WITH_IDENTITY;
+        if is_checked {
+            return NOTHING_TO_CHECK;
+        }
+
+        let known = VersionRange::new(
+            FIRST_METADATA_WITH_CLUSTER_ID,
+            ApiKey::Metadata.stable_versions().max,
+        );
+        let Some(version) = versions.latest(ApiKey::Metadata, known) else {
+            return NOTHING_TO_CHECK;
+        };
+
+        // The request asks for no topics.
+        let request = SharedRequest(Arc::new(MetadataRequest::default()));
+        Next::Act(HandshakeAction::Send(request, version))
+    }
+}
+
 impl HandshakeStep for CheckCluster {
     fn next(
         &mut self,
         response: Option<&Response>,
         versions: &mut NodeApiVersions,
     ) -> Result<Next, HandshakeError> {
-        const NOTHING_TO_CHECK: Next = Next::Done { throttle: std::time::Duration::ZERO };
-        let Some(response) = response else {
-            let is_checked =
-                self.expected.node.is_some() && versions.asked_in() >= FIRST_VERSION_WITH_IDENTITY;
-            let known = VersionRange::new(
-                FIRST_METADATA_WITH_CLUSTER_ID,
-                ApiKey::Metadata.stable_versions().max,
-            );
-            return Ok(match versions.latest(ApiKey::Metadata, known).filter(|_| !is_checked) {
-                // The request asks for no topics.
-                Some(version) => Next::Act(HandshakeAction::Send(
-                    SharedRequest(Arc::new(MetadataRequest::default())),
-                    version,
-                )),
-                None => NOTHING_TO_CHECK,
-            });
-        };
+        let Some(response) = response else { return Ok(self.ask(versions)) };
+
         let metadata = response.decode::<MetadataRequest>()?;
         match metadata.cluster_id {
             Some(id) if *id != *self.expected.cluster_id => {

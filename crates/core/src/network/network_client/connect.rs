@@ -108,6 +108,7 @@ impl NetworkClient {
         if *state.broker.node.host != *host {
             return;
         }
+
         state.addresses.note_lookup(now);
         let awaits_lookup =
             state.state == ConnectionState::Connecting && state.addresses.race.is_empty();
@@ -121,14 +122,11 @@ impl NetworkClient {
                 self.begin_attempt(node, now);
             }
             Ok(_) => {
-                self.handle_failed_connect(node, &format!("the name `{host}` has no address"), now)
+                self.handle_failed_connect(node, &format!("the name `{host}` has no address"), now);
             }
             Err(reason) => {
-                self.handle_failed_connect(
-                    node,
-                    &format!("cannot resolve `{host}`: {reason}"),
-                    now,
-                );
+                let reason = format!("cannot resolve `{host}`: {reason}");
+                self.handle_failed_connect(node, &reason, now);
             }
         }
     }
@@ -151,6 +149,7 @@ impl NetworkClient {
         if addresses.is_empty() {
             return;
         }
+
         let is_unresponsive = self.is_unresponsive_for(node);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let Some(channel) = &state.channel else {
@@ -164,11 +163,13 @@ impl NetworkClient {
             }
             return;
         };
+
         let has_moved =
             state.addresses.connected.is_some_and(|connected| !addresses.contains(&connected));
         // The end of a share session would release its records, even if no request is in flight.
         let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
         let has_waited = now >= state.addresses.may_follow_name_at;
+
         if is_unresponsive && has_moved && is_safe_to_close && has_waited {
             state.addresses.may_follow_name_at = now + self.settings.request_timeout;
             tracing::info!(
@@ -193,6 +194,7 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let connection = self.ids.next_connection();
         add_to_race(&mut state.addresses.race, connection, address);
+
         let host = Arc::clone(&state.broker.node.host);
         let port = state.broker.node.port;
         self.nodes.bind(node, connection);
@@ -212,10 +214,12 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let Some((address, previous_retry)) = state.addresses.race.next_retry(now) else { return };
         let is_resolving = state.addresses.is_resolving;
+
         if let Some(previous_retry) = previous_retry {
             self.close_socket(previous_retry);
         }
         self.open_socket(node, address, ConnectRace::record_retry);
+
         // The host may have a new address (behaviour connections_60). The sockets do not wait for
         // the lookup, because DNS may be down too.
         if !is_resolving {
@@ -248,6 +252,7 @@ impl NetworkClient {
             };
             return self.disconnect(node, DisconnectCause::SetupFailed, reason, now);
         }
+
         // Give up the last address, so that the next one can start. Without any socket, the attempt
         // was still waiting for its lookup.
         match state.addresses.race.give_up_last() {
@@ -265,11 +270,13 @@ impl NetworkClient {
         if state.state != ConnectionState::Connecting {
             return bug!("{connection:?} has connected, but {node:?} does not wait for it");
         }
+
         let timeout = self.settings.handshake_timeout();
         let slower_sockets = state.open_channel(connection, &self.settings.security, timeout, now);
         for socket in slower_sockets {
             self.close_socket(socket);
         }
+
         self.continue_handshake(node, connection, HandshakeInput::Start, now);
     }
 }
@@ -291,19 +298,15 @@ impl NetworkClient {
             // security_61).
             return self.disconnect(node, DisconnectCause::Lost, &reason, now);
         }
+
         let error = HandshakeError::Authentication {
             code: None,
             reason,
             is_retriable: false,
             is_wrong_protocol,
         };
-        self.fail_handshake(
-            node,
-            connection,
-            &error,
-            cause_of_failed_handshake(&error, false),
-            now,
-        );
+        let cause = cause_of_failed_handshake(&error, false);
+        self.fail_handshake(node, connection, &error, cause, now);
     }
 
     /// Handles the next step of the SASL mechanism. The driver computes it, because the core has no
@@ -374,6 +377,7 @@ impl NetworkClient {
         else {
             return Ok(());
         };
+
         let in_flight = |purpose, api, version| InFlightRequest {
             purpose,
             correlation_id,
@@ -389,6 +393,7 @@ impl NetworkClient {
         };
         let sasl = |command| Command::Sasl { connection, command };
         let client_id = &self.settings.client_id;
+
         match channel.handshake.next(input)? {
             None => self.finish_handshake(node, connection, now),
             Some(HandshakeAction::Send(request, version)) => {
@@ -402,20 +407,21 @@ impl NetworkClient {
                 // ordinary frame (behaviour security_33).
                 let transmit = frame_token(token.bytes, version, correlation_id, client_id)?;
                 self.output.push_command(sasl(transmit));
+
                 let api = ApiKey::SaslAuthenticate;
                 match version {
                     Some(version) => {
-                        channel.in_flight.push(in_flight(Purpose::Handshake, api, version))
+                        channel.in_flight.push(in_flight(Purpose::Handshake, api, version));
                     }
                     // A broker from before KIP-152 takes the token without a request around it, and
                     // replies without a header.
                     None if token.has_reply => {
-                        channel.in_flight.push(in_flight(Purpose::BareToken, api, 0))
+                        channel.in_flight.push(in_flight(Purpose::BareToken, api, 0));
                     }
                     // Such a broker sends nothing after the last token of GSSAPI. An empty reply
                     // lets the mechanism go on.
                     None => {
-                        self.output.push_command(sasl(SaslCommand::Reply(SaslBytes(Bytes::new()))))
+                        self.output.push_command(sasl(SaslCommand::Reply(SaslBytes(Bytes::new()))));
                     }
                 }
             }
@@ -436,11 +442,13 @@ impl NetworkClient {
                 None => Instant::FAR_FUTURE,
             };
         }
+
         state.note_ready(now);
         if self.settings.has_sasl() {
             self.login_outage.note_login();
             self.nodes.end_login_backoff();
         }
+
         self.mark_responsive(node, now);
         self.note_change(node, StateChange::Ready);
         self.remove_retired_nodes(now);
@@ -475,9 +483,9 @@ impl NetworkClient {
             _ => error.to_string(),
         };
         self.disconnect(node, cause, &reason, now);
-        if matches!(cause, DisconnectCause::AuthenticationFailed { .. })
-            && !self.has_lasting_connection()
-        {
+
+        let is_refused = matches!(cause, DisconnectCause::AuthenticationFailed { .. });
+        if is_refused && !self.has_lasting_connection() {
             self.connect_to_untried_nodes(now);
         }
     }
@@ -511,11 +519,13 @@ impl NetworkClient {
         if !is_disconnect || self.has_lasting_connection() {
             return None;
         }
+
         let failure = match change.authentication_failure() {
             Some(failure) => failure,
             // The last node to fail may be the one that is down, so look for an earlier refusal.
             None => self.nodes.iter().find_map(|(_, state)| state.authentication_failure())?,
         };
+
         let has_failed = |id| self.nodes.lanes(id).any(|(_, state)| state.has_failed_to_connect());
         let have_all_failed =
             self.nodes.mains().all(|(id, state)| state.broker.is_retiring || has_failed(id));
@@ -534,6 +544,7 @@ impl NetworkClient {
         if self.has_lasting_connection() {
             return None;
         }
+
         let failure = AuthenticationFailure { code, text: change.failure()?.into() };
         Some(LoginRefusal { failure, is_overdue })
     }
@@ -545,16 +556,19 @@ impl NetworkClient {
         let Some(channel) = &mut state.channel else {
             return bug!("{node:?} has a session, but no socket");
         };
+
         let lifetime = channel.handshake.session_lifetime();
         let is_renewable = lifetime.is_some_and(|lifetime| lifetime >= RENEWABLE_LIFETIME_MIN);
         if !is_renewable {
             return self.close(node, "the SASL session is about to expire", now);
         }
+
         tracing::debug!(
             node = node.id,
             address = %state.broker.address,
             "re-authenticating before the SASL session expires"
         );
+
         state.setup.deadline = Some(now + self.settings.handshake_timeout());
         channel.handshake.repeat_login(&self.settings.security);
         let connection = channel.id;

@@ -82,6 +82,7 @@ impl NetworkClient {
         if now < abandon_at {
             return abandon_at;
         }
+
         if self.is_unresponsive(node) {
             let reason = "it does not respond, and its requests were sent to other brokers";
             self.disconnect(node.into(), DisconnectCause::Abandoned, reason, now);
@@ -103,10 +104,12 @@ impl NetworkClient {
         let Some(Channel { receiving_since: Some(since), in_flight, .. }) = &state.channel else {
             return Instant::FAR_FUTURE;
         };
+
         let overdue_at = *since + state.sizes.fetch_patience();
         if now < overdue_at {
             return overdue_at;
         }
+
         tracing::info!(
             node = node.id,
             address = %state.broker.address,
@@ -131,6 +134,7 @@ impl NetworkClient {
         if !was_connecting {
             return self.handle_hang_up(node, reason, now);
         }
+
         let waits_for_other_sockets = state.addresses.race.lost(connection);
         self.metrics.note_end(connection, reason);
         self.close_socket(connection);
@@ -149,6 +153,7 @@ impl NetworkClient {
             let reason = explanation.as_deref().unwrap_or(reason);
             return self.disconnect(node, DisconnectCause::SetupFailed, reason, now);
         }
+
         // A SASL listener answers ApiVersions without a login, so the handshake of a client without
         // SASL succeeds. The broker then closes the connection at the first real request, and does
         // not say why. A broker that stops looks the same. So the next handshake asks whether the
@@ -184,6 +189,7 @@ impl NetworkClient {
         if state.state == ConnectionState::Disconnected {
             return;
         }
+
         // `note_end` resets the state and takes the requests in flight, so these facts are read
         // first.
         let unanswered_since = unanswered_since(state, cause);
@@ -196,6 +202,7 @@ impl NetworkClient {
         if cause == DisconnectCause::SetupFailed {
             state.addresses.other_clusters.clear();
         }
+
         // The client may never use this connection again, and then no response could remove the
         // mark.
         if cause.is_voluntary() && state.responsiveness.is_unresponsive() {
@@ -220,6 +227,7 @@ impl NetworkClient {
         let change = StateChange::Disconnected { cause, reason: reason.into() };
         let change = self.state_change(node, change);
         self.record_failure(&change, now);
+
         // The client concludes that no broker is reachable, or that none accepts its login, from
         // the last failure of each node. While this connection worked, the client may have had no
         // reason to try the others again. Suppose that broker 2 refused the login an hour ago, and
@@ -236,6 +244,7 @@ impl NetworkClient {
         {
             self.mark_unresponsive(node, now - since, now);
         }
+
         if is_retiring {
             self.nodes.remove(node);
         }
@@ -246,6 +255,7 @@ impl NetworkClient {
     fn record_failure(&mut self, change: &NodeStateChange, now: Instant) {
         let Some(description) = change.failure() else { return };
         let Some(state) = self.nodes.get_mut(change.node) else { return };
+
         state.outage.note_failure(&description);
         state.outage.recent_failure = Some(match change.authentication_failure() {
             Some(failure) => FailedAttempt::AuthenticationFailed(failure),
@@ -277,12 +287,14 @@ impl NetworkClient {
     ) {
         let node_address = self.address(node);
         let reason: Arc<str> = reason.into();
+
         while let Some(request) = requests.pop_oldest() {
             let has_timed_out =
                 cause == DisconnectCause::RequestTimedOut && now >= request.deadline();
             if cause != DisconnectCause::Dropped {
                 self.metrics.note_failure(node.id, request.api, has_timed_out);
             }
+
             let node_address = Arc::clone(&node_address);
             let failure = if has_timed_out {
                 RequestFailure::TimedOut { node_address, timeout: request.timeout }
@@ -290,6 +302,7 @@ impl NetworkClient {
                 RequestFailure::Disconnected { node_address, reason: Arc::clone(&reason) }
             };
             self.output.complete_request(node, &request, Err(failure));
+
             // The acks=0 requests that were written behind this one do not fail. The broker may
             // have read them, so a retry could duplicate their records, whereas acks=0 accepts the
             // loss of what was in a broken connection.
@@ -321,6 +334,7 @@ fn reduce_sizes(sizes: &mut SizeController, in_flight: &InFlightRequests, cause:
         DisconnectCause::Lost | DisconnectCause::FirstRequestDropped => Failure::Closed,
         _ => return,
     };
+
     if let Some(bytes) = in_flight.largest_controlled_size() {
         sizes.on_failure(failure, bytes);
     }

@@ -12,13 +12,20 @@
 //! [`Lane`] that is in use:
 //!
 //! ```text
-//!                ready()               a socket connects                        the handshake ends
-//! Disconnected ──────────► Connecting ───────────────────► CheckingApiVersions ────────────────────► Ready
-//!      ▲                       │                                    │                                  │
-//!      └───────────────────────┴──────────── disconnect() ──────────┴──────────────────────────────────┘
+//!  ┌──► Disconnected
+//!  │         │ ready()
+//!  │         ▼
+//!  ├─── Connecting
+//!  │         │ a socket connects
+//!  │         ▼
+//!  ├─── CheckingApiVersions
+//!  │         │ the handshake ends
+//!  │         ▼
+//!  └─── Ready
+//! disconnect()
 //! ```
 //!
-//! Start with `connect.rs` for the way to the right, `requests.rs` for the state `Ready`, and
+//! Start with `connect.rs` for the way to `Ready`, `requests.rs` for that state, and
 //! `disconnect.rs` for the way back.
 //!
 //! # What callers can rely on
@@ -121,7 +128,7 @@ impl NetworkClient {
         self.metrics.note_event(&event, now);
         match event {
             Event::Resolved { node, host, result } => {
-                self.handle_resolved(node, &host, result, now)
+                self.handle_resolved(node, &host, result, now);
             }
             Event::Connected { connection } => self.handle_connected(connection, now),
             Event::TlsFailed { connection, reason, is_wrong_protocol } => {
@@ -269,6 +276,7 @@ impl NetworkClient {
     /// If an invariant is broken.
     pub fn check_invariants(&self) {
         self.nodes.check_invariants();
+
         let channels = self.nodes.iter().filter_map(|(_, state)| state.channel.as_ref());
         let mut tokens: Vec<_> = self.output.result_tokens().collect();
         for request in channels.flat_map(|channel| channel.in_flight.iter()) {

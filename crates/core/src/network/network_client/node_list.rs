@@ -43,6 +43,7 @@ impl NetworkClient {
     /// metadata is ready, and an unlisted coordinator stays while it has a connection.
     pub fn set_nodes(&mut self, cluster: &Cluster, now: Instant) {
         self.was_bootstrapped |= !cluster.is_bootstrap();
+
         // An unlisted coordinator keeps all its lanes while any one of them is in use.
         let coordinators_in_use = self.unlisted_coordinators_in_use();
         for node in self.nodes.ids() {
@@ -59,6 +60,7 @@ impl NetworkClient {
                 ListingChange::Remove { reason } => self.remove_node(node, reason, now),
             }
         }
+
         // This also adds a node again that was just removed because its address has changed.
         for node in cluster.nodes() {
             self.add_listed_node(node, cluster);
@@ -84,6 +86,7 @@ impl NetworkClient {
         if !self.settings.checks_identity {
             return None;
         }
+
         let cluster_id = Arc::clone(cluster.expected_id()?);
         // A bootstrap address may belong to any broker, so only the cluster id is checked there.
         let node = if is_bootstrap_address(node) { None } else { Some(node) };
@@ -97,6 +100,7 @@ impl NetworkClient {
         if is_known || cluster.is_bootstrap() {
             return;
         }
+
         let identity = self.identity_of(node.id, cluster);
         let state = self.nodes.get_or_insert(&Arc::new(node));
         state.broker.identity = identity;
@@ -132,6 +136,7 @@ impl NetworkClient {
         if !self.has_lasting_connection() {
             return;
         }
+
         let idle = self
             .nodes
             .iter()
@@ -165,6 +170,7 @@ fn listing_change(
         }
         return ListingChange::Remove { reason: "the address in the metadata has changed" };
     }
+
     let is_connected = state.state == ConnectionState::Ready;
     // A broker's metadata replaces the bootstrap addresses. But this connection is known to work,
     // while the advertised addresses may be slow to connect to, or not reachable at all. So it
@@ -172,17 +178,20 @@ fn listing_change(
     if is_bootstrap_address(known.id) && is_connected {
         return ListingChange::Retire;
     }
+
     // The metadata may come from the same lagging broker again, so it is no reason to interrupt a
     // coordinator that FindCoordinator has named. A rebootstrap is different, because it gives up
     // all known brokers.
     if is_coordinator_in_use && !cluster.is_bootstrap() {
         return ListingChange::Keep;
     }
+
     // A broker that has left the metadata may still respond. Closing its connection would fail the
     // requests in flight, and a producer with retries=0 would report an error for records that the
     // broker may be about to acknowledge.
     if awaits_removed_brokers && is_connected && state.in_flight() > 0 {
         return ListingChange::Retire;
     }
+
     ListingChange::Remove { reason: "the node is no longer in the metadata" }
 }

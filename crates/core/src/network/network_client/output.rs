@@ -1,4 +1,5 @@
-//! [`NetworkOutput`]: the commands, results and state changes that wait until the owner of the `NetworkClient` polls them.
+//! [`NetworkOutput`]: the commands, results and state changes that wait until the owner of the
+//! `NetworkClient` polls them.
 
 use std::collections::VecDeque;
 

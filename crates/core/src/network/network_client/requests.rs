@@ -84,6 +84,7 @@ impl NetworkClient {
         let token = self.ids.next_token(owner);
         let correlation_id = self.ids.next_correlation();
         let api = request.request.api_key();
+
         let (version, frame) = match self.encode_request(node, request, correlation_id) {
             Ok(encoded) => encoded,
             Err(failure) => {
@@ -99,6 +100,7 @@ impl NetworkClient {
                 return token;
             }
         };
+
         let Some(NodeConnection { channel: Some(channel), .. }) = self.nodes.get_mut(node) else {
             bug!("{node:?} has API versions, but no socket");
             return token;
@@ -116,6 +118,7 @@ impl NetworkClient {
             expects_response: request.expects_response,
             may_repeat: request.may_repeat,
         };
+
         channel.last_used = now;
         self.output.push_command(channel.transmit(in_flight, frame));
         token
@@ -132,6 +135,7 @@ impl NetworkClient {
         let message = &request.request;
         let allowed = request.versions.intersect(message.versions()).unwrap_or(VersionRange::EMPTY);
         let version = self.api_version_for(node, message.api_key(), allowed)?;
+
         match message.encode(version, correlation_id, &self.settings.client_id) {
             Ok(frame) => Ok((version, frame)),
             Err(error) => {
@@ -172,6 +176,7 @@ impl NetworkClient {
         let broker = self.api_versions(node).and_then(|versions| versions.versions(api));
         // Do not use versions that Kafka may still change, unless the request has no others.
         let client = client.intersect(api.stable_versions()).unwrap_or(client);
+
         if let Some(broker) = broker
             && let Some(common) = broker.intersect(client)
         {
@@ -198,9 +203,11 @@ impl NetworkClient {
     pub(super) fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
+
         channel.last_used = now;
         channel.in_flight.note_written();
         self.output.complete_written_requests(node, &mut channel.in_flight);
+
         // With acks=0 no response will show that the broker is alive, so it has to be enough that
         // nothing is waiting any more.
         if state.in_flight() == 0 {
@@ -223,12 +230,14 @@ impl NetworkClient {
     pub(super) fn handle_received(&mut self, connection: ConnectionId, frame: Bytes, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
+
         let correlation_id = frame.first_chunk().copied().map(i32::from_be_bytes);
         if correlation_id.is_some_and(|id| channel.in_flight.discard_if_unexpected(id)) {
             channel.receiving_since = None;
             channel.last_used = now;
             return;
         }
+
         // The request stays in flight until the frame is known to be its response. Otherwise
         // `disconnect` could not fail it, and its owner would never get a result.
         let body = match body_of(frame, channel.in_flight.next_to_answer()) {
@@ -240,13 +249,16 @@ impl NetworkClient {
         let Some(request) = channel.in_flight.take_answered() else {
             return bug!("{node:?} has lost the request of a response");
         };
+
         // The results of these batches come before the response. If that names a new leader, they
         // must not be sent to it again.
         self.output.complete_written_requests(node, &mut channel.in_flight);
+
         // Repeated logins must not keep an idle connection open (behaviour security_29).
         if !request.is_handshake() {
             channel.last_used = now;
         }
+
         let transfer_time = match channel.receiving_since.take() {
             Some(since) => now - since,
             None => Duration::ZERO,
@@ -254,6 +266,7 @@ impl NetworkClient {
         if request.fetch_bytes.is_some() {
             state.sizes.on_fetch_response(body.len(), transfer_time);
         }
+
         let response = response_to(&request, body, self.settings.max_response_size);
         state.note_response(&request, self.settings.min_silence, now);
         if request.is_handshake() {
@@ -285,6 +298,7 @@ fn body_of(frame: Bytes, request: Option<&InFlightRequest>) -> Result<Bytes, Str
     if request.purpose == Purpose::BareToken {
         return Ok(frame);
     }
+
     let mut decoder = Decoder::new(frame);
     let correlation_id = decode_response_header(&mut decoder, request.api, request.version)
         .map_err(|error| format!("cannot decode the response header: {error}"))?;
@@ -294,6 +308,7 @@ fn body_of(frame: Bytes, request: Option<&InFlightRequest>) -> Result<Bytes, Str
             "received a response with correlation id {correlation_id}, expected {expected}"
         ));
     }
+
     decoder.raw(decoder.remaining(), "ResponseBody").map_err(|error| error.to_string())
 }
 

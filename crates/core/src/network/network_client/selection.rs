@@ -137,6 +137,7 @@ impl NetworkClient {
         let count = self.nodes.mains().count();
         let offset = if count > 1 { self.rng.random_range(0..count) } else { 0 };
         let next_attempt_at = self.next_attempt_at();
+
         // `min_by_key` returns the first of several equal nodes, so the random start decides
         // between them.
         let from_offset = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
@@ -144,6 +145,7 @@ impl NetworkClient {
             .filter(|(node, _)| !avoid(*node))
             .filter_map(|(node, state)| Some((node, self.rank(node, state, next_attempt_at, now)?)))
             .min_by_key(|(_, rank)| *rank)?;
+
         let check_again_at = match rank.availability {
             NodeAvailability::Connecting => next_attempt_at,
             // Another attempt is due, but no node can be connected now, or it would have won. Leave
@@ -170,6 +172,7 @@ impl NetworkClient {
             deprioritized_until: state.deprioritized_until.max(now),
             in_flight: state.in_flight(),
         };
+
         match availability.readiness() {
             NodeReadiness::Ready => {
                 let has_old_request =
@@ -185,6 +188,7 @@ impl NetworkClient {
             }
             NodeReadiness::Connecting => {}
         }
+
         Some(rank)
     }
 
@@ -196,6 +200,7 @@ impl NetworkClient {
     ) -> Option<NodeAvailability> {
         let is_unresponsive = state.responsiveness.is_unresponsive();
         let can_send = state.is_ready(now) && state.in_flight() < self.settings.in_flight_limit;
+
         match state.state {
             ConnectionState::Ready if !can_send || is_unresponsive => None,
             ConnectionState::Ready if state.broker.is_retiring => {
@@ -225,12 +230,14 @@ impl NetworkClient {
     pub(crate) fn deprioritize(&mut self, node: NodeId, now: Instant) {
         let Some(state) = self.nodes.get_mut(node.into()) else { return };
         state.deprioritized_until = now + DEPRIORITIZED_INTERVAL;
+
         let connected =
             self.nodes.mains().filter(|(_, state)| state.state == ConnectionState::Ready);
         let deprioritized: Vec<NodeId> = connected
             .filter(|(_, state)| now < state.deprioritized_until)
             .map(|(node, _)| node)
             .collect();
+
         if deprioritized.len() <= DEPRIORITIZED_MAX
             && let Some(other) = self.least_loaded_but(now, |node| deprioritized.contains(&node))
         {
@@ -246,6 +253,7 @@ impl NetworkClient {
         if !may_be_misrouted {
             return;
         }
+
         // Keep the connection of a share session, because closing it would release the session's
         // records.
         let lanes: Vec<_> = self
@@ -254,6 +262,7 @@ impl NetworkClient {
             .map(|(node, _)| node)
             .filter(|node| node.lane != Lane::Share)
             .collect();
+
         for lane in lanes {
             if let Some(NodeConnection { channel: Some(channel), broker, .. }) =
                 self.nodes.get_mut(lane)
@@ -312,6 +321,7 @@ impl NetworkClient {
                 last_started_at = last_started_at.max(state.setup.started_at);
             }
         }
+
         let doublings = attempts.saturating_sub(1).min(u32::BITS - 1);
         last_started_at + CONNECT_STAGGER.saturating_mul(1 << doublings).min(CONNECT_STAGGER_MAX)
     }
@@ -323,6 +333,7 @@ fn may_succeed_soon(state: &NodeConnection, now: Instant) -> bool {
     if state.setup.failed_attempts >= PROMISING_ATTEMPTS_MAX {
         return false;
     }
+
     match state.state {
         ConnectionState::Disconnected => false,
         ConnectionState::Connecting => now < state.setup.started_at + CONNECT_PATIENCE,

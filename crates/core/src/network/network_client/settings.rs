@@ -34,6 +34,7 @@ impl NetworkSettings {
         let mechanism =
             if protocol.has_sasl() { Some(config.sasl_mechanism.as_str().into()) } else { None };
         let min_silence = config.unresponsive_timeout_min;
+
         Self {
             client_id: config.client_id.clone(),
             security: ChannelSecurity { has_tls: protocol.has_tls(), mechanism },
@@ -73,6 +74,7 @@ impl NetworkSettings {
             "v6" => addresses.retain(SocketAddr::is_ipv6),
             _ => return Ok(addresses),
         }
+
         if addresses.is_empty() {
             Err(format!("the host has no IP{family} address"))
         } else {

@@ -103,12 +103,14 @@ impl NetworkClient {
         if now < next_timeout {
             return;
         }
+
         for node in self.nodes.ids() {
             for timer in ConnectionTimer::PRECAUTIONS {
                 if self.is_due(timer, node, now) {
                     self.handle_timer(timer, node, now);
                 }
             }
+
             for timer in ConnectionTimer::TRANSITIONS {
                 if self.is_due(timer, node, now) {
                     self.handle_timer(timer, node, now);
@@ -116,6 +118,7 @@ impl NetworkClient {
                 }
             }
         }
+
         self.close_idle(now);
     }
 
@@ -129,10 +132,12 @@ impl NetworkClient {
             for timer in ConnectionTimer::TRANSITIONS {
                 earliest = earliest.min(timer.due_at(state, &self.settings));
             }
+
             if is_idle(node, state) {
                 earliest = earliest.min(state.last_used() + self.settings.connections_max_idle);
             }
         }
+
         if earliest == Instant::FAR_FUTURE { None } else { Some(earliest) }
     }
 
@@ -207,16 +212,21 @@ impl NetworkClient {
     pub(super) fn report_outage(&mut self, node: NodeLane, now: Instant) {
         let has_connected = self.nodes.lanes(node.id).any(|(_, state)| state.outage.has_connected);
         let Some(state) = self.nodes.expected_mut(node) else { return };
+
         // The loss of a working connection is no outage yet. That begins with the next attempt.
         let (Some(_), Some(cause)) = (state.outage.began_at(), state.unavailability(now)) else {
             return;
         };
-        let (activity, subject): (_, &dyn Display) = match is_bootstrap_address(node.id) {
-            true if self.was_bootstrapped => (Activity::Rebootstrap, &state.broker.address),
-            true => (Activity::Bootstrap, &state.broker.address),
-            false if has_connected => (Activity::Reconnect, &node.id),
-            false => (Activity::FirstConnect, &node.id),
+
+        let (activity, subject): (_, &dyn Display) = if is_bootstrap_address(node.id) {
+            let activity =
+                if self.was_bootstrapped { Activity::Rebootstrap } else { Activity::Bootstrap };
+            (activity, &state.broker.address)
+        } else {
+            let activity = if has_connected { Activity::Reconnect } else { Activity::FirstConnect };
+            (activity, &node.id)
         };
+
         self.warnings.extend(&mut state.outage.streak, state.setup.started_at);
         self.warnings.note_failure(&mut state.outage.streak, activity, subject, cause, now);
     }
@@ -267,6 +277,7 @@ impl NetworkClient {
                 && state.responsiveness.is_unresponsive()
                 && state.may_connect(now)
         });
+
         for node in Vec::from_iter(marked.map(|(node, _)| node)) {
             self.ready(node, now);
         }
@@ -278,10 +289,16 @@ impl NetworkClient {
         let was_unresponsive = self.is_unresponsive(node.id);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.responsiveness.unresponsive_since.get_or_insert(now);
+
         if !was_unresponsive {
             self.responsiveness_changes += 1;
             let address = self.address(node);
-            tracing::debug!(node = node.id, %address, ?silent, "the broker has not responded for longer than usual");
+            tracing::debug!(
+                node = node.id,
+                %address,
+                ?silent,
+                "the broker has not responded for longer than usual"
+            );
             self.note_change(node, StateChange::Unresponsive { silent });
         }
     }
@@ -293,10 +310,12 @@ impl NetworkClient {
         if !state.responsiveness.is_unresponsive() {
             return;
         }
+
         state.responsiveness.unresponsive_since = None;
         // The broker was only slow. For a while, its next silence is not taken as a sign that it
         // has moved.
         state.addresses.may_follow_name_at = now + self.settings.request_timeout;
+
         if !self.is_unresponsive(node.id) {
             self.responsiveness_changes += 1;
             let address = self.address(node);

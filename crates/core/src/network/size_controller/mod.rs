@@ -1,4 +1,5 @@
-//! [`SizeController`]: chooses the sizes of batches, produce requests and fetches for one connection to a broker.
+//! [`SizeController`]: chooses the sizes of batches, produce requests and fetches for one
+//! connection to a broker.
 //!
 //! Kafka's clients use fixed sizes, which are too small for a distant broker and too large for a
 //! narrow link. This client adapts them, much as TCP adapts its congestion window. All such
@@ -123,8 +124,10 @@ pub(crate) struct FetchSample {
 impl FetchSample {
     /// Adds the records of a partition. They may end with a part of a batch.
     pub(crate) fn add(&mut self, records: &[u8]) {
+        // A batch begins with its base offset of 8 bytes, followed by its length.
         let length =
             records.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |at| u32::from_be_bytes(*at));
+
         self.batch_bytes = self.batch_bytes.max(records.len().min(length as usize));
         self.partition_bytes = self.partition_bytes.max(records.len());
     }
@@ -213,6 +216,7 @@ impl SizeController {
             let grown = if bounds.can_grow { window } else { 0 };
             grown.max(bounds.batch_size).min(ceiling)
         };
+
         ProduceSizes {
             batch: batch_for(self.window),
             expected_batch: batch_for(if self.is_slow { self.window } else { usize::MAX }),
@@ -238,12 +242,14 @@ impl SizeController {
         } else {
             self.window.saturating_mul(2).max(FIRST_FETCH_BYTES)
         };
+
         let for_batches = self.fetched_batch.saturating_mul(FETCH_BATCHES_MIN);
         let has_room_for_batches = for_batches <= self.window.saturating_mul(WINDOW_EXCESS_MAX);
         let wanted = if has_room_for_batches { for_link.max(for_batches) } else { 1 };
         // The broker delays a response that is smaller than fetch.min.bytes, so ask for at least
         // twice as much.
         let wanted = wanted.max(bounds.min_response.saturating_mul(2));
+
         let grown_partition =
             self.partition_fetch.min(bounds.max_grown_partition).max(PARTITION_FETCH_BYTES);
         FetchSizes {
@@ -317,12 +323,14 @@ impl SizeController {
         if sample.partition_bytes == 0 {
             return;
         }
+
         self.fetched_batch = sample.batch_bytes;
+
         let is_full = sample.partition_bytes >= self.partition_fetch / 2;
+        let is_quick = took <= self.round_trip() * WELL_USED_ROUND_TRIPS;
         if !sample.was_awaited {
             self.partition_fetch = (self.partition_fetch / 2).max(PARTITION_FETCH_BYTES);
-        } else if is_full && self.is_distant() && took <= self.round_trip() * WELL_USED_ROUND_TRIPS
-        {
+        } else if is_full && self.is_distant() && is_quick {
             self.partition_fetch = self.partition_fetch.saturating_mul(PARTITION_FETCH_GROWTH);
         }
     }
@@ -344,6 +352,7 @@ impl SizeController {
             self.is_slow = true;
             self.largest_answered = 0;
         }
+
         // Go back to a size that has worked, but reduce the failed size by at least an eighth and
         // at most a half.
         let lowered = self.largest_answered.clamp(bytes / 2, bytes - bytes.div_ceil(8));
@@ -358,6 +367,7 @@ impl SizeController {
                 (lowered.min(before.bytes), (before.hold * HOLD_RESPONSES).min(HOLD_RESPONSES_MAX))
             }
         };
+
         self.ceiling =
             Some(Ceiling { bytes: lowered, failure, failed_bytes: bytes, hold, responses: 0 });
         self.window = self.window.min(lowered);
@@ -366,9 +376,11 @@ impl SizeController {
     }
 
     fn on_answered(&mut self, bytes: usize, took: Duration, target_time: Duration) {
+        // The bytes that the link carries within the target time, at the speed of this request.
         let carried = bytes as u128 * target_time.as_nanos() / took.as_nanos().max(1);
         let carried = usize::try_from(carried).unwrap_or(usize::MAX);
         let next = carried.min(bytes.saturating_mul(2));
+
         // Shrink only after a slow request, and grow only after a quick one. A quick, small request
         // does not show that a larger one would be slow.
         let has_changed = if took > target_time { next < self.window } else { next > self.window };
@@ -376,11 +388,13 @@ impl SizeController {
             self.window = next;
             self.is_slow = next == carried;
         }
+
         self.largest_answered = self.largest_answered.max(bytes);
         if let Some(ceiling) = &mut self.ceiling {
             ceiling.responses += 1;
-            if bytes >= ceiling.failed_bytes || ceiling.responses >= ceiling.hold + PROBE_RESPONSES
-            {
+            let is_failed_size_answered = bytes >= ceiling.failed_bytes;
+            let has_probe_succeeded = ceiling.responses >= ceiling.hold + PROBE_RESPONSES;
+            if is_failed_size_answered || has_probe_succeeded {
                 self.ceiling = None;
             }
         }
