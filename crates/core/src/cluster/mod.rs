@@ -198,6 +198,7 @@ impl Cluster {
         self.indexes.get_or_init(|| {
             let mut by_name: Vec<_> = self.topics.values().cloned().collect();
             by_name.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+
             let mut indexes = Indexes::default();
             for topic in &by_name {
                 if topic.id != Uuid::ZERO {
@@ -210,6 +211,7 @@ impl Cluster {
                     }
                 }
             }
+
             indexes.by_name = by_name;
             Arc::new(indexes)
         })
@@ -244,6 +246,7 @@ impl Cluster {
     pub(crate) fn insert_topic(&mut self, topic: Arc<TopicInfo>) {
         self.unauthorized.remove(&*topic.name);
         self.invalid.remove(&*topic.name);
+
         if !self.topic(&topic.name).is_some_and(|known| Arc::ptr_eq(known, &topic)) {
             self.topics.insert(Arc::clone(&topic.name), topic);
             self.indexes = OnceLock::new();
@@ -259,9 +262,14 @@ impl Cluster {
     /// Removes the topics for which `keep` returns false.
     pub(crate) fn retain_topics(&mut self, mut keep: impl FnMut(&TopicInfo) -> bool) {
         work::count(self.topics.len());
-        let refused =
-            self.topics.values().filter(|topic| !keep(topic)).map(|topic| Arc::clone(&topic.name));
-        for name in refused.collect::<Vec<_>>() {
+        let removed: Vec<_> = self
+            .topics
+            .values()
+            .filter(|topic| !keep(topic))
+            .map(|topic| Arc::clone(&topic.name))
+            .collect();
+
+        for name in removed {
             self.topics.remove(&name);
             self.indexes = OnceLock::new();
         }
@@ -273,6 +281,7 @@ impl Cluster {
         self.indexes = OnceLock::new();
         self.unauthorized.remove(name);
         self.invalid.remove(name);
+
         match reason {
             Removal::Gone => {}
             Removal::Unauthorized => drop(self.unauthorized.insert(Arc::clone(name))),

@@ -86,8 +86,10 @@ impl TopicInfo {
         let Some(known) = self.partition_mut(partition) else {
             return bug!("{}-{partition} gets a leader, but is not known", self.name);
         };
+
         known.leader = leader;
         known.leader_epoch = Some(epoch);
+
         match (self.available.binary_search(&partition), leader) {
             (Ok(place), None) => drop(self.available.remove(place)),
             (Err(place), Some(_)) => self.available.insert(place, partition),

@@ -48,6 +48,7 @@ impl<V: Clone> TopicMap<V> {
     pub(super) fn get_mut(&mut self, topic: &str) -> Option<&mut V> {
         // Check first, to avoid copying the shard unnecessarily.
         self.get(topic)?;
+
         let hash = hash_of(topic);
         let found = self.shard_mut(hash).find_mut(hash, |(name, _)| **name == *topic);
         found.map(|(_, value)| value)
@@ -59,6 +60,7 @@ impl<V: Clone> TopicMap<V> {
             *known = value;
             return;
         }
+
         let hash = hash_of(&topic);
         self.shard_mut(hash).insert_unique(hash, (topic, value), |(name, _)| hash_of(name));
         self.len += 1;
@@ -68,6 +70,7 @@ impl<V: Clone> TopicMap<V> {
         if self.get(topic).is_none() {
             return;
         }
+
         let hash = hash_of(topic);
         if let Ok(entry) = self.shard_mut(hash).find_entry(hash, |(name, _)| **name == *topic) {
             entry.remove();

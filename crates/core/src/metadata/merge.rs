@@ -82,8 +82,16 @@ impl Merged {
 /// usually lags behind. But during a rolling upgrade the view can be wrong too: an old broker,
 /// which sends no ids, may have added the partitions of a deleted topic to it.
 fn has_fewer_partitions(known: &TopicInfo, response: &MetadataResponseTopic) -> bool {
-    (known.id.is_zero() || response.topic_id.is_zero() || known.id == response.topic_id)
-        && (1..known.partitions.len()).contains(&response.partitions.len())
+    let may_be_same_topic =
+        known.id.is_zero() || response.topic_id.is_zero() || known.id == response.topic_id;
+    may_be_same_topic && (1..known.partitions.len()).contains(&response.partitions.len())
+}
+
+/// The brokers in a response.
+struct ReportedNodes {
+    nodes: BTreeMap<NodeId, Arc<Node>>,
+    /// Whether the previous snapshot has the same brokers, with the same addresses and racks.
+    same_nodes: bool,
 }
 
 /// The inputs of one merge.
@@ -100,7 +108,7 @@ pub(super) struct Merge<'a> {
 
 impl Merge<'_> {
     pub(super) fn run(mut self, response: &MetadataResponse) -> Merged {
-        let (nodes, same_nodes) = self.nodes(response);
+        let ReportedNodes { nodes, same_nodes } = self.nodes(response);
         let id = response
             .cluster_id
             .as_deref()
@@ -115,30 +123,32 @@ impl Merge<'_> {
             progress: !same_nodes || self.old.is_bootstrap(),
         };
         self.drop_unwanted(response, &mut merged);
-        let mut gaps = GAP_PARTITIONS_MAX;
+
+        let mut gaps_left = GAP_PARTITIONS_MAX;
         for topic in &response.topics {
-            let Some((name, topic)) =
-                topic.name.as_deref().and_then(|name| Some((self.intern(name)?, topic)))
-            else {
+            let Some(name) = topic.name.as_deref().and_then(|name| self.intern(name)) else {
                 continue;
             };
             if topic.error_code.is_ok() {
-                self.merge_topic(name, topic, &mut gaps, &mut merged);
+                self.merge_topic(name, topic, &mut gaps_left, &mut merged);
             } else {
                 self.merge_error(&name, topic.error_code, &mut merged);
             }
         }
+
         if !same_nodes {
             let Merged { cluster, change, .. } = &mut merged;
             change.topics.extend(drop_unknown_leaders(cluster));
         }
+
         self.unconfirmed.former_ids.end_response();
         merged
     }
 
-    fn nodes(&self, response: &MetadataResponse) -> (BTreeMap<NodeId, Arc<Node>>, bool) {
+    fn nodes(&self, response: &MetadataResponse) -> ReportedNodes {
         let mut nodes = BTreeMap::new();
-        let mut same = response.brokers.len() == self.old.nodes().len();
+        let mut same_nodes = response.brokers.len() == self.old.nodes().len();
+
         for broker in &response.brokers {
             // A broker with an invalid port cannot be reached: ignore it.
             let Ok(port) = u16::try_from(broker.port) else { continue };
@@ -146,7 +156,8 @@ impl Merge<'_> {
             let known = self.old.node(broker.node_id).filter(|known| {
                 *known.host == *broker.host && known.port == port && known.rack.as_deref() == rack
             });
-            same &= known.is_some();
+            same_nodes &= known.is_some();
+
             let node = known.cloned().unwrap_or_else(|| {
                 Arc::new(Node {
                     id: broker.node_id,
@@ -157,7 +168,8 @@ impl Merge<'_> {
             });
             nodes.insert(broker.node_id, node);
         }
-        (nodes, same)
+
+        ReportedNodes { nodes, same_nodes }
     }
 
     /// The shared string of the topic name. `None` if the client does not use the topic.
@@ -177,6 +189,7 @@ impl Merge<'_> {
         if self.partial {
             return;
         }
+
         let before = merged.cluster.topic_count();
         let named: BTreeSet<&str> = match self.wanted {
             Some(_) => BTreeSet::new(),
@@ -186,20 +199,23 @@ impl Merge<'_> {
             Some(wanted) => wanted.contains(topic),
             None => named.contains(topic),
         };
+
         merged.retain_topics(keeps);
         merged.topic_errors.retain(|topic, _| keeps(topic));
         self.unconfirmed.older_epochs.retain(|(topic, _), _| keeps(topic));
         self.unconfirmed.unknown_topics.retain(|topic, _| keeps(topic));
         self.unconfirmed.fewer_partitions.retain(|topic, _| keeps(topic));
         self.unconfirmed.former_ids.retain_topics(keeps);
+
         merged.progress |= merged.cluster.topic_count() != before;
     }
 
     fn merge_error(&mut self, name: &Arc<str>, code: ErrorCode, merged: &mut Merged) {
         merged.progress |= merged.topic_errors.insert(Arc::clone(name), code) != Some(code);
+
         match code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
-                merged.remove_topic(name, Removal::Unauthorized)
+                merged.remove_topic(name, Removal::Unauthorized);
             }
             ErrorCode::INVALID_TOPIC_EXCEPTION => merged.remove_topic(name, Removal::Invalid),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if merged.cluster.topic(name).is_some() => {
@@ -212,10 +228,13 @@ impl Merge<'_> {
             }
             _ => {}
         }
-        if let Some(removed) = self.old.topic(name).filter(|_| merged.cluster.topic(name).is_none())
+
+        if let Some(removed) = self.old.topic(name)
+            && merged.cluster.topic(name).is_none()
         {
             self.unconfirmed.former_ids.add(removed);
         }
+
         if code.is_retriable() {
             merged.ask_again.push((Arc::clone(name), RefreshReason::ResponseError(code)));
         }
@@ -225,11 +244,12 @@ impl Merge<'_> {
         &mut self,
         name: Arc<str>,
         response: &MetadataResponseTopic,
-        gaps: &mut usize,
+        gaps_left: &mut usize,
         merged: &mut Merged,
     ) {
         merged.progress |= merged.topic_errors.remove(&name).is_some();
         self.unconfirmed.unknown_topics.remove(&name);
+
         let cached = self.old.topic(&name);
         if self.unconfirmed.former_ids.awaits_confirmation(
             &name,
@@ -239,6 +259,7 @@ impl Merge<'_> {
         ) {
             return merged.ask_again.push((name, RefreshReason::OtherTopicId));
         }
+
         let mut has_shrunk = false;
         match cached.filter(|known| has_fewer_partitions(known, response)) {
             None => drop(self.unconfirmed.fewer_partitions.remove(&name)),
@@ -248,45 +269,74 @@ impl Merge<'_> {
             Some(known) if !known.id.is_zero() && known.id == response.topic_id => {}
             Some(_) => return merged.ask_again.push((name, RefreshReason::OtherTopicId)),
         }
-        let is_known = |known: &&Arc<TopicInfo>| {
-            !has_shrunk && self.is_known(known, response, &merged.cluster)
-        };
-        if let Some(known) = cached.filter(is_known) {
+
+        if let Some(known) = cached
+            && !has_shrunk
+            && self.is_known(known, response, &merged.cluster)
+        {
             // Insert it also if it is unchanged: this clears an earlier authorization or name
             // error.
             return merged.cluster.insert_topic(Arc::clone(known));
         }
-        let recreated = cached.is_some_and(|old| !old.id.is_zero() && old.id != response.topic_id)
-            && !response.topic_id.is_zero();
-        if let Some(replaced) = cached.filter(|_| recreated) {
+
+        let is_recreated = !response.topic_id.is_zero()
+            && cached.is_some_and(|old| !old.id.is_zero() && old.id != response.topic_id);
+        if is_recreated && let Some(replaced) = cached {
             self.unconfirmed.former_ids.add(replaced);
         }
-        let base = cached.filter(|_| !recreated && !has_shrunk);
+
+        // The partitions and leader epochs of a deleted topic say nothing about its successor.
+        let base = if is_recreated || has_shrunk { None } else { cached };
+        let partitions = self.merge_partitions(&name, base, response, gaps_left, merged);
+
+        // An old broker sends no topic ids, so the known id stays.
+        let id = match base {
+            Some(old) if response.topic_id.is_zero() => old.id,
+            _ => response.topic_id,
+        };
+        self.keep_or_replace(cached, name, id, response.is_internal, partitions, merged);
+    }
+
+    /// Returns the partitions of `base`, updated and extended with those of the response.
+    /// `gaps_left` is the unused part of [`GAP_PARTITIONS_MAX`].
+    fn merge_partitions(
+        &mut self,
+        name: &Arc<str>,
+        base: Option<&Arc<TopicInfo>>,
+        response: &MetadataResponseTopic,
+        gaps_left: &mut usize,
+        merged: &mut Merged,
+    ) -> Vec<PartitionInfo> {
         let mut partitions = base.map_or_else(Vec::new, |topic| topic.partitions.clone());
         let expected = partitions.len().max(response.partitions.len());
         partitions.reserve(expected - partitions.len());
+
         let mut ask_again = None;
         for partition in &response.partitions {
             let Ok(index) = usize::try_from(partition.partition_index) else { continue };
             let gap = index.saturating_sub(expected.saturating_sub(1).max(partitions.len()));
-            if gap > *gaps {
-                tracing::warn!(topic = %name, partition = index, "ignoring a partition whose id is far above the others");
+            if gap > *gaps_left {
+                tracing::warn!(
+                    topic = %name,
+                    partition = index,
+                    "ignoring a partition whose id is far above the others"
+                );
                 continue;
             }
-            *gaps -= gap;
+            *gaps_left -= gap;
+
             for missing in partitions.len()..=index {
                 let id = i32::try_from(missing).unwrap_or(i32::MAX);
-                partitions.push(PartitionInfo::unknown(Arc::clone(&name), id));
+                partitions.push(PartitionInfo::unknown(Arc::clone(name), id));
             }
             let reason = self.merge_partition(&merged.cluster, &mut partitions[index], partition);
             ask_again = ask_again.or(reason);
         }
+
         if let Some(reason) = ask_again {
-            merged.ask_again.push((Arc::clone(&name), reason));
+            merged.ask_again.push((Arc::clone(name), reason));
         }
-        let id =
-            base.filter(|_| response.topic_id.is_zero()).map_or(response.topic_id, |old| old.id);
-        self.keep_or_replace(cached, name, id, response.is_internal, partitions, merged);
+        partitions
     }
 
     /// Counts a response with fewer partitions. Returns whether to believe it.
@@ -318,6 +368,7 @@ impl Merge<'_> {
                     && !response.error_code.is_invalid_metadata()
             })
         };
+
         self.unconfirmed.older_epochs.is_empty()
             && (response.topic_id.is_zero() || response.topic_id == known.id)
             && response.is_internal == known.is_internal
@@ -347,6 +398,7 @@ impl Merge<'_> {
     ) {
         let mut topic = TopicInfo::new(name, id, is_internal, partitions);
         let clock = self.clock(&topic.name);
+
         let same = cached.filter(|old| {
             old.says_the_same(&topic) && clock.is_none_or(|clock| old.is_used_at(clock))
         });
@@ -356,10 +408,12 @@ impl Merge<'_> {
             merged.cluster.insert_topic(Arc::clone(same));
             return;
         }
+
         merged.progress |= cached.is_none_or(|old| !old.led_the_same(&topic));
         if cached.is_none_or(|old| !old.says_the_same(&topic)) {
             merged.change.topics.insert(Arc::clone(&topic.name));
         }
+
         if let Some(clock) = clock {
             topic = topic.used_at(Arc::clone(clock));
         }
@@ -382,16 +436,20 @@ impl Merge<'_> {
         if !self.unconfirmed.older_epochs.is_empty() {
             self.unconfirmed.older_epochs.remove(&(Arc::clone(&known.topic), known.partition));
         }
+
         // A leader that is not among the brokers of the response cannot be used.
         known.leader = Some(response.leader_id).filter(|id| cluster.node(*id).is_some());
         known.leader_epoch = epoch;
         replace(&mut known.replicas, &response.replica_nodes);
+
+        // Usually all replicas are in sync, and then both lists share one allocation.
         if *response.isr_nodes == *known.replicas {
             known.isr = Arc::clone(&known.replicas);
         } else {
             replace(&mut known.isr, &response.isr_nodes);
         }
         replace(&mut known.offline_replicas, &response.offline_replicas);
+
         if response.error_code.is_invalid_metadata() {
             return Some(RefreshReason::ResponseError(response.error_code));
         }
@@ -426,6 +484,7 @@ pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
         })
         .map(|topic| Arc::clone(&topic.name))
         .collect();
+
     let nodes: BTreeSet<NodeId> = cluster.nodes().map(|node| node.id).collect();
     for name in &stranded {
         if let Some(topic) = cluster.topic_mut(name) {
@@ -435,6 +494,7 @@ pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
             topic.index_available();
         }
     }
+
     stranded
 }
 

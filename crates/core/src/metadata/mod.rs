@@ -152,6 +152,7 @@ impl Metadata {
         if self.view.cluster.is_bootstrap() || self.topic_error(&partition.topic).is_some() {
             return None;
         }
+
         Some(match self.view.cluster.partition(&partition.topic, partition.partition) {
             Some(_) => "the partition has no leader",
             None => "the partition is not in the metadata",
@@ -174,8 +175,8 @@ impl Metadata {
         let is_unknown =
             self.view.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         // A single UNKNOWN_TOPIC_OR_PARTITION is ignored while the topic is known.
-        Some(self.view.updated_at)
-            .filter(|_| is_unknown && self.view.cluster.topic(topic).is_none())
+        let is_missing = is_unknown && self.view.cluster.topic(topic).is_none();
+        if is_missing { Some(self.view.updated_at) } else { None }
     }
 
     /// Whether a broker has reported another id for a topic, which the view does not have yet.
@@ -197,7 +198,8 @@ impl Metadata {
 
     /// The changes since the last call. `None` if there are none.
     pub(crate) fn take_change(&mut self) -> Option<MetadataChange> {
-        Some(std::mem::take(&mut self.change)).filter(|change| !change.is_empty())
+        let change = std::mem::take(&mut self.change);
+        if change.is_empty() { None } else { Some(change) }
     }
 
     /// Whether a refresh of all topics is needed or in progress.
@@ -216,6 +218,7 @@ impl Metadata {
         {
             self.guard.unconfirmed.former_ids.note_unknown_topic_error();
         }
+
         self.refresh.demand(reason);
         self.view.version
     }
@@ -224,20 +227,17 @@ impl Metadata {
     /// because they may have new leaders. Does nothing if a request is already in progress. Returns
     /// false if no such broker leads a partition.
     pub(crate) fn ask_about_leaders(&mut self, is_unresponsive: impl Fn(NodeId) -> bool) -> bool {
-        let mut asked = false;
+        let mut has_unresponsive_leader = false;
         let cluster = Arc::clone(&self.view.cluster);
-        let leading = cluster.topics().filter_map(|topic| {
-            let leaders = topic.partitions.iter().filter_map(|partition| partition.leader);
-            leaders
-                .into_iter()
-                .find(|leader| is_unresponsive(*leader))
-                .map(|leader| (topic, leader))
-        });
-        for (topic, leader) in leading {
-            asked = true;
+
+        for topic in cluster.topics() {
+            let mut leaders = topic.partitions.iter().filter_map(|partition| partition.leader);
+            let Some(leader) = leaders.find(|leader| is_unresponsive(*leader)) else { continue };
+            has_unresponsive_leader = true;
             if self.refresh.is_in_flight() {
                 break;
             }
+
             let reason = RefreshReason::Unresponsive(leader);
             match self.topics {
                 MetadataTopics::Wanted => {
@@ -250,7 +250,8 @@ impl Metadata {
                 }
             }
         }
-        asked
+
+        has_unresponsive_leader
     }
 
     /// Renews a topic's expiry. Requests the topic immediately if it is new, and after the backoff
@@ -262,6 +263,7 @@ impl Metadata {
         if self.allow_auto_create {
             self.wanted.allow_creation(topic);
         }
+
         let version = self.refresh.next_version();
         if self.wanted.add(topic, version, now) {
             self.refresh.note_new_topic();
@@ -294,10 +296,12 @@ impl Metadata {
         if now < self.next_update_at() {
             return None;
         }
+
         if self.wanted.has_creations() && !self.refresh.is_partial_in_flight() {
             let names = self.wanted.take_creations();
             return Some(self.begin_partial(names, RefreshReason::Missing, now));
         }
+
         if self.refresh.begin_full(now) {
             return Some(self.plan_full(now));
         }
@@ -306,32 +310,36 @@ impl Metadata {
 
     fn plan_full(&mut self, now: Instant) -> PlannedRequest {
         self.wanted.expire(self.max_idle, now);
+
         let names: Vec<Arc<str>> = self.wanted.names().cloned().collect();
         let reason = self.refresh.reason();
         self.wanted.mark_in_flight(&names);
-        let planned = self.planned(
-            Some(names).filter(|_| self.topics == MetadataTopics::Wanted),
-            false,
-            reason,
-            now,
-        );
+
+        let names = match self.topics {
+            MetadataTopics::Wanted => Some(names),
+            MetadataTopics::All => None,
+        };
+        let planned = self.planned(names, false, reason, now);
         PlannedRequest { expects_change: self.refresh.take_expects_change(), ..planned }
     }
 
     fn plan_partial(&mut self, now: Instant) -> Option<PlannedRequest> {
         // Report new topics first, because they are the reason for sending the request without
         // backoff.
-        let fresh = self.wanted.has_fresh();
-        let reason = self.wanted.topics_to_request().map(|(_, reason)| reason);
-        let reason = reason.max_by_key(|reason| fresh && *reason == RefreshReason::NewTopic)?;
+        let has_fresh = self.wanted.has_fresh();
+        let reasons = self.wanted.topics_to_request().map(|(_, reason)| reason);
+        let reason =
+            reasons.max_by_key(|reason| has_fresh && *reason == RefreshReason::NewTopic)?;
         let names: Vec<Arc<str>> =
             self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
+
         // Only an unresponsive leader gives reason to expect a change. If a topic or leader is
         // still missing, the response itself shows that.
         let expects_change = self
             .wanted
             .topics_to_request()
             .any(|(_, reason)| matches!(reason, RefreshReason::Unresponsive(_)));
+
         Some(PlannedRequest { expects_change, ..self.begin_partial(names, reason, now) })
     }
 
@@ -363,6 +371,7 @@ impl Metadata {
                 && self.wanted.may_create(names.as_deref().unwrap_or_default()),
             ..Default::default()
         };
+
         let request_version = self.refresh.version();
         PlannedRequest {
             request,
@@ -395,6 +404,7 @@ impl Metadata {
             );
             return UpdateOutcome::RebootstrapRequired;
         }
+
         if !response.error_code.is_ok() {
             let text = format!(
                 "metadata answered {}: {}",
@@ -404,39 +414,64 @@ impl Metadata {
             self.handle_failure(planned, &text, now);
             return UpdateOutcome::Failed;
         }
+
         if !response.brokers.iter().any(|broker| u16::try_from(broker.port).is_ok()) {
             self.handle_failure(planned, "the metadata response contains no brokers", now);
             return UpdateOutcome::Failed;
         }
+
         if let Err(text) = self.check_cluster_id(response.cluster_id.as_deref(), now) {
             self.handle_failure(planned, &text, now);
             return UpdateOutcome::OtherCluster;
         }
+
         self.record_success(planned, now);
+        self.apply_response(planned, response, api_version, now);
+        self.publish();
+        self.report(planned, None, now);
+        UpdateOutcome::Updated
+    }
+
+    /// Merges a usable response into the view, and plans the requests that must follow it.
+    fn apply_response(
+        &mut self,
+        planned: &PlannedRequest,
+        response: &MetadataResponse,
+        api_version: i16,
+        now: Instant,
+    ) {
         // Take the larger count: during a rebootstrap only the response lists the brokers, while a
         // stale response may lack some.
         let known_brokers = self.view.cluster.nodes().filter(|node| node.id >= 0).count();
         let brokers = known_brokers.max(response.brokers.len());
+        let source = ResponseSource { node: planned.node, brokers, at: now };
+
+        let wanted = match self.topics {
+            MetadataTopics::Wanted => Some(&self.wanted),
+            MetadataTopics::All => None,
+        };
         let merge = Merge {
-            wanted: Some(&self.wanted).filter(|_| self.topics == MetadataTopics::Wanted),
+            wanted,
             unconfirmed: &mut self.guard.unconfirmed,
             old: &self.view.cluster,
             old_errors: &self.view.topic_errors,
-            source: ResponseSource { node: planned.node, brokers, at: now },
+            source,
             api_version,
             partial: planned.partial,
         };
-        let source = merge.source;
         let merged = merge.run(response);
         let has_unconfirmed_changes = merged.has_unconfirmed_changes();
+
         self.wanted.plan_creations(planned.topics.as_deref().unwrap_or_default(), |topic| {
             !planned.request.allow_auto_topic_creation
                 && merged.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         });
+
         self.new_ids.note_response(response, &self.view.cluster, &merged.cluster, source);
         self.view.cluster = Arc::new(merged.cluster);
         self.change.add(merged.change);
         self.view.topic_errors = Arc::new(merged.topic_errors);
+
         let version = self.refresh.next_version();
         for (topic, reason) in &merged.ask_again {
             match self.topics {
@@ -447,15 +482,14 @@ impl Metadata {
         let lacks_topic =
             merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
         self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
+
+        // A broker may lag behind if it contradicts the view, or if it lacks a change that we
+        // expect. Then the next request should go to another one.
         let expects_change = planned.expects_change || !merged.ask_again.is_empty();
-        if brokers > 1
-            && (has_unconfirmed_changes || (expects_change && self.refresh.is_without_progress()))
-        {
+        let lacks_expected_change = expects_change && self.refresh.is_without_progress();
+        if brokers > 1 && (has_unconfirmed_changes || lacks_expected_change) {
             self.guard.stale_source = planned.node;
         }
-        self.publish();
-        self.report(planned, None, now);
-        UpdateOutcome::Updated
     }
 
     /// Stores which node has sent the last response.
@@ -491,6 +525,7 @@ impl Metadata {
         }
         self.refresh.note_success(planned, now);
         self.bootstrap.other_cluster = None;
+
         let view = &mut self.view;
         view.version += 1;
         view.updated_at = now;
@@ -505,11 +540,13 @@ impl Metadata {
             self.wanted.failed(topics);
         }
         self.refresh.note_failure(planned);
+
         let text: Arc<str> = match &planned.broker {
             Some(broker) if !text.contains(&**broker) => format!("{broker}: {text}").into(),
             _ => text.into(),
         };
         self.set_last_failure(Arc::clone(&text));
+
         self.refresh.start_backoff(now);
         self.publish();
         self.report(planned, Some(text), now);
@@ -587,9 +624,17 @@ impl Metadata {
 
     fn report(&self, planned: &PlannedRequest, error: Option<Arc<str>>, now: Instant) {
         let broker = planned.broker.as_deref();
-        tracing::debug!(parent: &planned.span, broker, error = error.as_deref(), "the metadata refresh has ended");
+        tracing::debug!(
+            parent: &planned.span,
+            broker,
+            error = error.as_deref(),
+            "the metadata refresh has ended"
+        );
 
-        let asked = planned.topics.as_deref().filter(|_| error.is_none()).unwrap_or_default();
+        let asked: &[Arc<str>] = match &planned.topics {
+            Some(topics) if error.is_none() => topics,
+            _ => &[],
+        };
         let missing = asked.iter().filter(|topic| self.view.cluster.topic(topic).is_none());
         self.shared.report(RefreshReport {
             missing_topics: missing.cloned().collect(),
@@ -652,12 +697,14 @@ impl Metadata {
         nodes: &[Node],
     ) -> bool {
         let Some(known) = self.view.cluster.partition(topic, partition) else { return false };
-        let newer = hint.leader_epoch >= 0
+        let is_newer = hint.leader_epoch >= 0
             && known.leader_epoch.is_none_or(|epoch| hint.leader_epoch > epoch);
         let endpoint = nodes.iter().find(|node| node.id == hint.leader_id);
-        if !newer || (endpoint.is_none() && self.view.cluster.node(hint.leader_id).is_none()) {
+        let has_address = endpoint.is_some() || self.view.cluster.node(hint.leader_id).is_some();
+        if !is_newer || !has_address {
             return false;
         }
+
         let cluster = Arc::make_mut(&mut self.view.cluster);
         // The endpoint in this response is newer than the one in the metadata.
         if let Some(node) = endpoint {
@@ -667,6 +714,7 @@ impl Metadata {
                 self.change.nodes_changed = true;
             }
         }
+
         set_leader(cluster, topic, partition, Some(hint.leader_id), hint.leader_epoch);
         self.change.add_topic(topic);
         self.unpublished = true;
@@ -681,6 +729,7 @@ impl Metadata {
         if known.is_none_or(|known| epoch <= known) {
             return false;
         }
+
         set_leader(Arc::make_mut(&mut self.view.cluster), topic, partition, None, epoch);
         self.change.add_topic(topic);
         self.unpublished = true;

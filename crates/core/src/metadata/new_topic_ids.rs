@@ -34,6 +34,7 @@ impl NewTopicIds {
             if old.topic(&topic.name).is_none_or(|old| old.id != topic.id) {
                 self.0.insert(Arc::clone(&topic.name), Confirmation::default());
             }
+
             let Some(responses) = self.0.get_mut(&topic.name) else { continue };
             if !reported.error_code.is_ok() || reported.topic_id != topic.id {
                 *responses = Confirmation::default();
@@ -41,6 +42,7 @@ impl NewTopicIds {
                 self.0.remove(&topic.name);
             }
         }
+
         if new.topic_count() < old.topic_count() {
             self.0.retain(|name, _| new.topic(name).is_some());
         }

@@ -63,8 +63,10 @@ impl Metadata {
         if now < self.bootstrap.not_before {
             return false;
         }
+
         self.bootstrap.not_before = now + self.refresh.backoff_after(self.bootstrap.attempts);
         self.bootstrap.attempts = self.bootstrap.attempts.saturating_add(1);
+
         let old = &self.view.cluster;
         let addresses = &self.bootstrap.addresses;
         let is_new = |node: &&Arc<Node>| !addresses.contains(&(Arc::clone(&node.host), node.port));
@@ -76,6 +78,7 @@ impl Metadata {
             .with_learned(old.expected_id().cloned(), learned)
             .with_topics_of(old);
         drop_unknown_leaders(&mut cluster);
+
         self.restart_with(cluster, now);
         self.publish();
         true
@@ -98,10 +101,14 @@ impl Metadata {
     /// address is not enough, because it may have been given to another cluster.
     pub(super) fn check_bootstrap_addresses(&mut self, network: &NetworkClient, now: Instant) {
         let cluster = &self.view.cluster;
-        let Some(expected) = cluster.expected_id().filter(|_| cluster.is_bootstrap()) else {
+        let Some(expected) = cluster.expected_id() else { return };
+        if !cluster.is_bootstrap() {
             return;
-        };
+        }
+
+        // The addresses from bootstrap.servers have the ids −1, −2, ….
         let mut nodes = (1..).map(|number: i32| -number).take(self.bootstrap.addresses.len());
+
         // Right after a switch of clusters, an address that has not been retried still lists our
         // new cluster as a foreign one. Ignore it.
         let first = nodes.clone().find_map(|node| {
@@ -112,11 +119,13 @@ impl Metadata {
             self.bootstrap.other_cluster = None;
             return;
         };
+
         let agrees = |node| {
             network
                 .other_cluster_at(node)
                 .is_some_and(|other| other.is_at_all_addresses && other.id == id)
         };
+
         // Two situations look the same at a single address. A test cluster may have been wiped and
         // restarted with a new id, and then the client should follow it. Or our brokers are down,
         // and one of their addresses has been given to a broker of an unrelated cluster. Following
@@ -151,15 +160,19 @@ impl Metadata {
         id: Option<&str>,
         now: Instant,
     ) -> Result<(), String> {
-        let ids = self.view.cluster.expected_id().zip(id);
-        let Some((expected, id)) = ids.filter(|(expected, id)| ***expected != **id) else {
+        let (Some(expected), Some(id)) = (self.view.cluster.expected_id(), id) else {
             return Ok(());
         };
+        if **expected == *id {
+            return Ok(());
+        }
+
         if self.bootstrap.checks_cluster {
             return Err(format!(
                 "the response is from cluster `{id}`, not from cluster `{expected}`"
             ));
         }
+
         self.change_cluster(id, now);
         Ok(())
     }
@@ -172,6 +185,7 @@ impl Metadata {
             "cluster `{former}` was replaced by cluster `{id}`: the client continues with the new \
              cluster"
         );
+
         self.guard.unconfirmed = UnconfirmedChanges::default();
         self.bootstrap.other_cluster = None;
         self.view.last_failure = None;

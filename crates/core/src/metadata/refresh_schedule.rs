@@ -16,6 +16,14 @@ const NEW_TOPIC_BACKOFFS: [Duration; 4] = [
     Duration::from_millis(32),
 ];
 
+/// A requested refresh of all topics.
+#[derive(Clone, Copy, Debug)]
+struct NeededRefresh {
+    /// Only the response to a request of at least this version completes the refresh.
+    version: u64,
+    reason: RefreshReason,
+}
+
 /// The times of metadata requests (Kafka: `Metadata.timeToNextUpdate`).
 #[derive(Debug)]
 pub(super) struct RefreshSchedule {
@@ -33,8 +41,8 @@ pub(super) struct RefreshSchedule {
     /// Increases with each requested refresh. A response completes all requests up to the version
     /// of its request.
     request_version: u64,
-    /// The last requested refresh of all topics and its reason, until a response completes it.
-    needed: Option<(u64, RefreshReason)>,
+    /// The last requested refresh of all topics, until a response completes it.
+    needed: Option<NeededRefresh>,
     /// Whether a reason since the last full request shows that the view is wrong.
     expects_change: bool,
     full_in_flight: bool,
@@ -55,7 +63,7 @@ impl RefreshSchedule {
             not_before: now,
             last_full_success: None,
             request_version: 1,
-            needed: Some((1, RefreshReason::Bootstrap)),
+            needed: Some(NeededRefresh { version: 1, reason: RefreshReason::Bootstrap }),
             expects_change: false,
             full_in_flight: false,
             partial_in_flight: false,
@@ -85,13 +93,14 @@ impl RefreshSchedule {
     /// Requests a refresh of all used topics.
     pub(super) fn demand(&mut self, reason: RefreshReason) {
         self.expects_change |= reason.expects_change();
+
         let version = self.next_version();
         let reason = match self.needed {
             // Keep the first reason, unless its request is in flight already.
-            Some((_, first)) if !self.full_in_flight => first,
+            Some(first) if !self.full_in_flight => first.reason,
             _ => reason,
         };
-        self.needed = Some((version, reason));
+        self.needed = Some(NeededRefresh { version, reason });
     }
 
     /// Whether the next full request should change the view. Call it once for each request.
@@ -110,7 +119,7 @@ impl RefreshSchedule {
 
     /// The reason of the next full request.
     pub(super) fn reason(&self) -> RefreshReason {
-        self.needed.map_or(RefreshReason::Periodic, |(_, reason)| reason)
+        self.needed.map_or(RefreshReason::Periodic, |needed| needed.reason)
     }
 
     /// When the next request is due. [`Instant::FAR_FUTURE`] while the client must wait for a
@@ -122,8 +131,10 @@ impl RefreshSchedule {
         if self.full_in_flight {
             return Instant::FAR_FUTURE;
         }
-        let repeated = !self.partial_in_flight && wanted.topics_to_request().next().is_some();
-        if self.needed.is_some() || repeated {
+
+        let has_topics_to_request =
+            !self.partial_in_flight && wanted.topics_to_request().next().is_some();
+        if self.needed.is_some() || has_topics_to_request {
             self.not_before
         } else {
             self.expires_at().max(self.not_before)
@@ -136,11 +147,13 @@ impl RefreshSchedule {
 
     /// Returns true if a full request is due. The caller must then send it.
     pub(super) fn begin_full(&mut self, now: Instant) -> bool {
-        let expired = now >= self.expires_at();
-        if self.full_in_flight || now < self.not_before || !(self.needed.is_some() || expired) {
+        let is_expired = now >= self.expires_at();
+        let is_due = now >= self.not_before && (self.needed.is_some() || is_expired);
+        if self.full_in_flight || !is_due {
             return false;
         }
-        if expired {
+
+        if is_expired {
             // A periodic refresh starts a new series of responses without a change.
             self.equivalent = 0;
         }
@@ -154,20 +167,23 @@ impl RefreshSchedule {
     }
 
     fn note_end(&mut self, planned: &PlannedRequest) {
-        let in_flight =
-            if planned.partial { &mut self.partial_in_flight } else { &mut self.full_in_flight };
-        *in_flight = false;
+        if planned.partial {
+            self.partial_in_flight = false;
+        } else {
+            self.full_in_flight = false;
+        }
         self.was_partial = planned.partial;
     }
 
     pub(super) fn note_success(&mut self, planned: &PlannedRequest, now: Instant) {
         self.note_end(planned);
+
         if !planned.partial {
             // A response satisfies only the refreshes that were requested before its request was
             // sent. Suppose that a broker builds its response, a leader then changes, and a produce
             // error requests a refresh while that response is still in flight. It names the old
             // leader, so another request must follow (behaviour metadata_04).
-            self.needed = self.needed.filter(|(version, _)| *version > planned.request_version);
+            self.needed = self.needed.filter(|needed| needed.version > planned.request_version);
             self.last_full_success = Some(now);
         }
         self.failures = 0;
@@ -176,7 +192,8 @@ impl RefreshSchedule {
     pub(super) fn note_failure(&mut self, planned: &PlannedRequest) {
         self.note_end(planned);
         if !planned.partial && self.needed.is_none() {
-            self.needed = Some((planned.request_version, planned.reason));
+            self.needed =
+                Some(NeededRefresh { version: planned.request_version, reason: planned.reason });
         }
         self.failures = self.failures.saturating_add(1);
     }
@@ -195,10 +212,15 @@ impl RefreshSchedule {
         now: Instant,
     ) {
         let early = if lacks_topic { self.new_topic_backoffs.split_off_first() } else { None };
+
         // The quick retries for a new topic do not increase the backoff. Otherwise they would delay
         // the regular retries that follow.
-        self.equivalent =
-            if progress { 0 } else { self.equivalent.saturating_add(early.is_none().into()) };
+        if progress {
+            self.equivalent = 0;
+        } else if early.is_none() {
+            self.equivalent = self.equivalent.saturating_add(1);
+        }
+
         self.start_backoff(now);
         if let Some(early) = early {
             self.not_before = self.not_before.min(now + *early);
@@ -214,6 +236,7 @@ impl RefreshSchedule {
         if self.was_partial && is_full_waiting {
             return;
         }
+
         let failed = self.backoff_after(self.failures.saturating_sub(1));
         let idle = match self.equivalent {
             0 => Duration::ZERO,
@@ -235,7 +258,10 @@ impl RefreshSchedule {
     /// Requests a refresh immediately, after all known brokers were removed.
     pub(super) fn restart(&mut self, now: Instant) {
         self.equivalent = 0;
-        self.needed = Some((self.next_version(), RefreshReason::Rebootstrap));
+        self.needed = Some(NeededRefresh {
+            version: self.next_version(),
+            reason: RefreshReason::Rebootstrap,
+        });
         self.not_before = now;
     }
 }

@@ -1,4 +1,5 @@
-//! [`StaleMetadataGuard`]: keeps the response of a broker that lags behind from undoing what the client knows (behaviour metadata_64).
+//! [`StaleMetadataGuard`]: keeps the response of a broker that lags behind from undoing what the
+//! client knows (behaviour metadata_64).
 //!
 //! A response can contradict the view, for example with an older leader epoch or without a known
 //! topic. Either that broker's metadata is stale, or the cluster has really changed. So the client
@@ -42,6 +43,7 @@ impl StaleMetadataGuard {
     pub(super) fn note_response(&mut self, node: NodeId, cluster: &Cluster, version: u64) {
         self.first_source.get_or_insert(node);
         self.heard_at.retain(|node, _| cluster.node(*node).is_some());
+
         // Skip a bootstrap address, because we do not know which broker is behind it.
         if node >= 0 {
             self.heard_at.insert(node, version);
@@ -96,14 +98,16 @@ impl Confirmation {
     pub(super) fn confirm(&mut self, source: ResponseSource, responses_min: u32) -> bool {
         self.responses = self.responses.saturating_add(1);
         let began_at = *self.began_at.get_or_insert(source.at);
-        // A bootstrap address may belong to any broker, so it does not count as a second one.
-        self.has_second_broker |= source
-            .node
-            .is_none_or(|node| node >= 0 && *self.first_broker.get_or_insert(node) != node);
-        self.responses >= responses_min
-            && (self.has_second_broker
-                || source.brokers < 2
-                || source.at >= began_at + SECOND_BROKER_TIMEOUT)
+
+        self.has_second_broker |= match source.node {
+            // A bootstrap address may belong to any broker, so it does not count as a second one.
+            Some(node) => node >= 0 && *self.first_broker.get_or_insert(node) != node,
+            None => true,
+        };
+
+        let is_one_broker_enough =
+            source.brokers < 2 || source.at >= began_at + SECOND_BROKER_TIMEOUT;
+        self.responses >= responses_min && (self.has_second_broker || is_one_broker_enough)
     }
 }
 
@@ -160,6 +164,7 @@ impl FormerTopicIds {
             // The topic has left the view. It may return with its last id.
             None => !is_former || former.first() == Some(&id),
         };
+
         let needed = if self.has_unknown_topic_error && !is_former {
             RESPONSES_AFTER_UNKNOWN_TOPIC
         } else {
@@ -168,6 +173,7 @@ impl FormerTopicIds {
         let is_accepted = id.is_zero()
             || is_plausible
             || self.responses.entry(Arc::clone(name)).or_default().confirm(source, needed);
+
         if is_accepted {
             self.responses.remove(name);
         }

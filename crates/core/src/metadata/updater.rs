@@ -105,6 +105,7 @@ impl RefreshStreaks {
             );
         }
         self.cluster.end();
+
         let errors = &metadata.view.topic_errors;
         self.topics.retain(|topic, _| errors.contains_key(topic));
         for topic in planned.topics.iter().flatten() {
@@ -152,9 +153,11 @@ impl MetadataUpdater {
         metadata.publish_changes();
         metadata.check_bootstrap_addresses(network, now);
         self.update_nodes(metadata, network, now);
+
         if let Some(node) = metadata.take_stale_source() {
             network.deprioritize(node, now);
         }
+
         self.polled_at = now;
         let blocked_since = self.blocked_since.take().unwrap_or(now);
         let avoid_failed_until = blocked_since + OTHER_NODE_TIMEOUT;
@@ -162,9 +165,11 @@ impl MetadataUpdater {
             self.failed.clear();
         }
         self.wake_at = Instant::FAR_FUTURE;
+
         self.trigger_rebootstrap(metadata, network, now);
         self.ask_about_unresponsive_leaders(metadata, network, now);
         self.hedge(network, now);
+
         // At most two requests are due: one for all topics and one for some topics.
         while now >= metadata.next_update_at() {
             self.due_since.get_or_insert(now);
@@ -180,21 +185,28 @@ impl MetadataUpdater {
 
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub fn next_timeout(&self, metadata: &Metadata) -> Option<Instant> {
-        let due = metadata.next_update_at();
-        let due =
-            if self.blocked_since.is_some() && due <= self.polled_at { self.wake_at } else { due };
-        let trigger = self
-            .due_since
-            .filter(|_| self.rebootstrap)
-            .map(|since| since + self.rebootstrap_trigger);
-        // A hedge that is due but found no broker waits for the next event.
-        let hedges =
-            self.in_flight.iter().map(|refresh| refresh.attempts.hedge_at(self.hedge_after));
-        let hedges = hedges.filter(|at| *at > self.polled_at);
-        let hedge = hedges.min().unwrap_or(Instant::FAR_FUTURE);
-        let at =
-            due.min(trigger.unwrap_or(Instant::FAR_FUTURE)).min(self.ask_leaders_at).min(hedge);
-        Some(at).filter(|at| *at != Instant::FAR_FUTURE)
+        let mut next_at = metadata.next_update_at();
+        // A refresh that is due but found no connection waits for `wake_at` or the next event.
+        if self.blocked_since.is_some() && next_at <= self.polled_at {
+            next_at = self.wake_at;
+        }
+
+        if self.rebootstrap
+            && let Some(since) = self.due_since
+        {
+            next_at = next_at.min(since + self.rebootstrap_trigger);
+        }
+        next_at = next_at.min(self.ask_leaders_at);
+
+        for refresh in &self.in_flight {
+            // A hedge that is due but found no broker waits for the next event.
+            let hedge_at = refresh.attempts.hedge_at(self.hedge_after);
+            if hedge_at > self.polled_at {
+                next_at = next_at.min(hedge_at);
+            }
+        }
+
+        if next_at == Instant::FAR_FUTURE { None } else { Some(next_at) }
     }
 
     fn update_nodes(&mut self, metadata: &Metadata, network: &mut NetworkClient, now: Instant) {
@@ -217,6 +229,7 @@ impl MetadataUpdater {
         if has_no_usable_node && self.bootstrap_again(metadata, network, now) {
             candidate = self.candidate(network, now);
         }
+
         match candidate {
             Some(LeastLoaded { node, readiness: NodeReadiness::Ready, .. }) => {
                 return self.send(node, metadata, network, now);
@@ -246,13 +259,15 @@ impl MetadataUpdater {
         if now < self.ask_leaders_at {
             return;
         }
-        let unresponsive = |node| network.is_unresponsive(node);
-        let lead = network.has_unresponsive_node() && metadata.ask_about_leaders(unresponsive);
-        if lead {
+
+        let is_unresponsive = |node| network.is_unresponsive(node);
+        if network.has_unresponsive_node() && metadata.ask_about_leaders(is_unresponsive) {
             network.probe_unresponsive_nodes(now);
             self.may_ask_leaders_at = now + UNRESPONSIVE_LOOKUP_INTERVAL;
+            self.ask_leaders_at = self.may_ask_leaders_at;
+        } else {
+            self.ask_leaders_at = Instant::FAR_FUTURE;
         }
-        self.ask_leaders_at = if lead { self.may_ask_leaders_at } else { Instant::FAR_FUTURE };
     }
 
     /// Asks whether an unresponsive broker is still in the cluster, at most once in an interval.
@@ -279,6 +294,7 @@ impl MetadataUpdater {
             if now < attempts.hedge_at(*hedge_after) {
                 continue;
             }
+
             // If no broker is available now, the next event triggers another attempt.
             if let Ok(node) = attempts.next_node(network, |node| failed.contains(&node), now)
                 && let Some(token) = transmit(planned, node, *request_timeout, network, now)
@@ -297,8 +313,9 @@ impl MetadataUpdater {
     /// long that it may be dead.
     fn untried(&self, network: &mut NetworkClient, now: Instant) -> Option<LeastLoaded> {
         let found = network.least_loaded_but(now, |node| self.failed.contains(&node))?;
-        (found.readiness != NodeReadiness::Connecting || !network.is_unresponsive(found.node))
-            .then_some(found)
+        let may_be_dead =
+            found.readiness == NodeReadiness::Connecting && network.is_unresponsive(found.node);
+        if may_be_dead { None } else { Some(found) }
     }
 
     fn send(
@@ -310,6 +327,7 @@ impl MetadataUpdater {
     ) -> bool {
         let Some(mut planned) = metadata.next_request(now) else { return false };
         planned.broker = Some(network.address(node));
+
         let Some(token) = transmit(&planned, node, self.request_timeout, network, now) else {
             metadata.handle_failure(
                 &planned,
@@ -318,6 +336,7 @@ impl MetadataUpdater {
             );
             return false;
         };
+
         let mut attempts = Attempts::default();
         attempts.add(token, node, now);
         self.in_flight.push(RefreshInFlight { planned, attempts });
@@ -341,15 +360,17 @@ impl MetadataUpdater {
             self.failed.insert(node);
             return;
         }
+
         let mut planned = self.in_flight.remove(place).planned;
         planned.broker = Some(network.address(node));
         planned.node = Some(node);
         match result {
             Ok(response) => {
-                self.decode_and_apply(&planned, &response, node, metadata, network, now)
+                self.decode_and_apply(&planned, &response, node, metadata, network, now);
             }
             Err(failure) => self.handle_failure(&planned, &failure, node, metadata, network, now),
         }
+
         self.streaks.report(&planned, metadata, &mut network.warnings, now);
         self.update_nodes(metadata, network, now);
     }
@@ -371,6 +392,7 @@ impl MetadataUpdater {
                 return self.failed(planned, &text, node, metadata, network, now);
             }
         };
+
         match metadata.handle_response(planned, &decoded, response.version, now) {
             UpdateOutcome::Updated => {
                 metadata.record_response_from(node);
@@ -423,6 +445,7 @@ impl MetadataUpdater {
     ) {
         metadata.handle_failure(planned, text, now);
         self.failed.insert(node);
+
         if self.untried(network, now).is_some() {
             metadata.retry_at_once(now);
         } else {
@@ -481,8 +504,10 @@ impl MetadataUpdater {
         network: &mut NetworkClient,
         now: Instant,
     ) {
-        let Some(since) = self.due_since.filter(|_| self.rebootstrap) else { return };
-        if now >= since + self.rebootstrap_trigger {
+        if self.rebootstrap
+            && let Some(since) = self.due_since
+            && now >= since + self.rebootstrap_trigger
+        {
             self.due_since = Some(now);
             self.start_again(metadata, network, now);
         }
@@ -497,6 +522,7 @@ impl MetadataUpdater {
         if !metadata.rebootstrap(now) {
             return false;
         }
+
         // The known nodes may be wrong. Also close the connections to bootstrap addresses.
         network.close_all(now);
         self.failed.clear();
@@ -521,6 +547,7 @@ fn transmit(
             && network.api_version_for(node, ApiKey::Metadata, with_flag).is_err());
     let request = MetadataRequest { allow_auto_topic_creation: creates, ..planned.request.clone() };
     let oldest = if creates { OLDEST_VERSION } else { OLDEST_VERSION_WITHOUT_CREATION };
+
     let request = ClientRequest {
         versions: VersionRange::new(oldest, i16::MAX),
         may_repeat: true,

@@ -57,7 +57,7 @@ pub(super) struct AuthenticationFailures {
 impl AuthenticationFailures {
     /// Returns the last failure, if there were more than `count`.
     pub(super) fn after(&self, count: u64) -> Option<AuthenticationFailure> {
-        self.last.clone().filter(|_| self.count > count)
+        if self.count > count { self.last.clone() } else { None }
     }
 }
 
@@ -154,6 +154,7 @@ impl MetadataHandle {
             mailbox.topics.insert(topic.into());
         }
         drop(mailbox);
+
         self.shared.signal.notify();
         true
     }

@@ -168,10 +168,12 @@ impl MetadataWait {
             let fatal = view.fatal.clone().map(MetadataError::Fatal);
             return Poll::Ready(Err(fatal.unwrap_or(MetadataError::Closed)));
         }
+
         let presence = self.presence(&view, now);
         if matches!(presence, TopicPresence::Present) {
             return Poll::Ready(Ok(()));
         }
+
         let earlier_failures = *self.earlier_failures.get_or_insert(view.authentication.count);
         if let Some(failure) = view.authentication.after(earlier_failures) {
             return Poll::Ready(Err(MetadataError::Authentication(failure)));
@@ -179,13 +181,14 @@ impl MetadataWait {
         if let Some(error) = self.final_error(&view, &presence) {
             return Poll::Ready(Err(error));
         }
+
         // Request the topic once per version of the view. Also with max.block.ms=0: the next call
         // then finds the topic.
-        if self.asked_at.is_none_or(|asked| view.version > asked)
-            && metadata.want_topic(&self.topic)
-        {
+        let needs_request = self.asked_at.is_none_or(|asked| view.version > asked);
+        if needs_request && metadata.want_topic(&self.topic) {
             self.asked_at = Some(view.version);
         }
+
         if now >= self.deadline {
             let cause = self.cause(&view);
             let waited = now - started;
@@ -195,16 +198,18 @@ impl MetadataWait {
                 cause,
             }));
         }
+
         Poll::Pending
     }
 
     fn presence(&self, view: &MetadataView, now: Instant) -> TopicPresence {
-        let Some(topic) =
-            view.cluster.topic(&self.topic).filter(|topic| !topic.partitions.is_empty())
-        else {
+        let Some(topic) = view.cluster.topic(&self.topic) else { return TopicPresence::Absent };
+        if topic.partitions.is_empty() {
             return TopicPresence::Absent;
-        };
+        }
+
         topic.touch(now);
+
         match self.partition {
             Some(partition) if topic.partition(partition).is_none() => {
                 TopicPresence::OutOfRange(topic.partitions.len())
@@ -226,6 +231,7 @@ impl MetadataWait {
         if let Some(reason) = &view.fatal {
             return Some(MetadataError::Fatal(Arc::clone(reason)));
         }
+
         let is_invalid =
             view.topic_errors.get(&self.topic) == Some(&ErrorCode::INVALID_TOPIC_EXCEPTION);
         // Other errors may be outdated: trust them only in a response that is newer than this wait.
@@ -285,12 +291,14 @@ impl AuthenticationWatch {
     /// Ready with the next failure.
     pub fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<AuthenticationFailure> {
         loop {
+            // Listen before reading the view, or a change between the two would be missed.
             let listener = self.listener.get_or_insert_with(|| self.metadata.listen());
             let view = self.metadata.view();
             if let Some(failure) = view.authentication.after(self.seen_failures) {
                 self.seen_failures = view.authentication.count;
                 return Poll::Ready(failure);
             }
+
             ready!(Pin::new(listener).poll(cx));
             self.listener = None;
         }

@@ -59,6 +59,7 @@ impl WantedTopics {
             touch(last_used, now);
             return false;
         }
+
         self.topics.insert(Arc::clone(topic), Arc::new(AtomicU64::new(now.as_nanos())));
         let pending = PendingTopicRefresh {
             fresh: true,
@@ -110,25 +111,15 @@ impl WantedTopics {
     /// flight does not count.
     pub(super) fn ask_again(&mut self, topic: &str, request_version: u64, reason: RefreshReason) {
         let Some((name, _)) = self.topics.get_key_value(topic) else { return };
+        let again =
+            PendingTopicRefresh { fresh: false, is_in_flight: false, request_version, reason };
+
         match self.pending.get_mut(topic) {
             // It has not been sent yet. Keep the first reason.
             Some(pending) if !pending.is_in_flight => pending.request_version = request_version,
-            Some(pending) => {
-                *pending = PendingTopicRefresh {
-                    fresh: false,
-                    is_in_flight: false,
-                    request_version,
-                    reason,
-                }
-            }
+            Some(pending) => *pending = again,
             None => {
-                let pending = PendingTopicRefresh {
-                    fresh: false,
-                    is_in_flight: false,
-                    request_version,
-                    reason,
-                };
-                self.pending.insert(Arc::clone(name), pending);
+                self.pending.insert(Arc::clone(name), again);
             }
         }
     }
@@ -167,10 +158,8 @@ impl WantedTopics {
     /// Handles the response to a request for these topics.
     pub(super) fn answered(&mut self, topics: &[Arc<str>], request_version: u64) {
         for topic in topics {
-            if self
-                .pending
-                .get(topic)
-                .is_some_and(|pending| pending.request_version <= request_version)
+            if let Some(pending) = self.pending.get(topic)
+                && pending.request_version <= request_version
             {
                 self.pending.remove(topic);
             }
@@ -192,9 +181,10 @@ impl WantedTopics {
         let Self { topics, pending, awaited, creations } = self;
         topics.retain(|name, last_used| {
             let last_used = Instant::from_nanos(last_used.load(Ordering::Relaxed));
-            let new =
+            let is_new =
                 pending.get(name).is_some_and(|pending| pending.reason == RefreshReason::NewTopic);
-            let keep = new || now - last_used < max_idle;
+            let keep = is_new || now - last_used < max_idle;
+
             if !keep {
                 pending.remove(name);
                 awaited.remove(name);
