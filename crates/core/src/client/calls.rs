@@ -38,13 +38,15 @@ struct QueueStatus {
 
 impl QueueStatus {
     fn check_new_call(&self) -> Result<()> {
-        match self.refusal.get() {
-            Some(refusal) => Err(refusal.clone()),
-            None if self.waiting.load(Ordering::Relaxed) > self.waiting_max => {
-                Err(queue_full(self.waiting_max))
-            }
-            None => Ok(()),
+        if let Some(refusal) = self.refusal.get() {
+            return Err(refusal.clone());
         }
+
+        // `submit` has already counted the new call.
+        if self.waiting.load(Ordering::Relaxed) > self.waiting_max {
+            return Err(queue_full(self.waiting_max));
+        }
+        Ok(())
     }
 }
 
@@ -68,9 +70,12 @@ impl<C> CallQueue<C> {
         driver: &Arc<Signal>,
         waiting_max: usize,
     ) -> (Arc<Self>, CallReceiver<C>) {
-        let (refusal, waiting) = Default::default();
-        let status =
-            Arc::new(QueueStatus { refusal, waiting, waiting_max, driver: Arc::clone(driver) });
+        let status = Arc::new(QueueStatus {
+            refusal: OnceLock::new(),
+            waiting: AtomicUsize::default(),
+            waiting_max,
+            driver: Arc::clone(driver),
+        });
         let queue = Arc::new(Self { queued: Mutex::default(), status });
         (Arc::clone(&queue), CallReceiver(queue))
     }
@@ -81,6 +86,7 @@ impl<C> CallQueue<C> {
     /// they were built.
     pub(crate) fn submit<T>(&self, build: impl FnOnce(Slot<T>) -> Option<C>) -> Pending<T> {
         let (sender, receiver) = oneshot::channel();
+
         let mut queued = self.queued.lock();
         self.status.waiting.fetch_add(1, Ordering::Relaxed);
         let mut slot = Slot { sender: Some(sender), status: Arc::clone(&self.status) };
@@ -89,12 +95,14 @@ impl<C> CallQueue<C> {
             Err(error) => slot.complete(Err(error)),
         }
         drop(queued);
+
         self.status.driver.notify();
         Pending(receiver)
     }
 
     /// Refuses new calls. The manager still gets the earlier ones.
     pub(crate) fn close(&self) {
+        // With the lock, a concurrent `submit` either has queued its call or sees the refusal.
         let _queued = self.queued.lock();
         self.status.refusal.get_or_init(closed);
     }

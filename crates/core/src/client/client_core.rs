@@ -1,4 +1,5 @@
-//! [`ClientCore`]: the metadata, connections and requests that the [`RequestManager`]s of a client share.
+//! [`ClientCore`]: the metadata, connections and requests that the [`RequestManager`]s of a client
+//! share.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -9,6 +10,7 @@ use milena_protocol::messages::FindCoordinatorRequest;
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
 use super::coordinators::Coordinators;
+use super::submitted_request::HeldResponse;
 use super::throttle::throttle_time;
 use super::unsent_requests::{UnsentRequests, wait_reason_of};
 use super::{ClientHandle, Completion, Target, UnsentRequest};
@@ -76,9 +78,11 @@ impl ClientCore {
         let signal = Arc::new(Signal::default());
         let metadata = Metadata::new(config, Arc::clone(&signal), seed, now).with_topics(topics);
         let network = NetworkClient::new(config, seed ^ 1);
+
         let observer = network.warnings.observer.clone();
         let handle =
             ClientHandle::new(metadata.handle(), signal, Arc::clone(network.metrics()), observer);
+
         let core = Self {
             metadata,
             network,
@@ -113,10 +117,12 @@ impl ClientCore {
         request: &ClientRequest,
         now: Instant,
     ) -> Option<RequestToken> {
+        if !self.network.is_ready(node, now) {
+            return None;
+        }
+
         let owner = RequestOwner::Manager(self.caller);
-        self.network
-            .is_ready(node, now)
-            .then(|| self.network.transmit(node.into(), owner, request, now))
+        Some(self.network.transmit(node.into(), owner, request, now))
     }
 
     /// Submits a request: finds the target broker, connects to it, and sends the request as soon as
@@ -134,12 +140,12 @@ impl ClientCore {
     /// Only for submitted requests. A request that was sent with `send` must be repeated by its
     /// manager.
     pub fn retry(&mut self, completion: Completion, code: ErrorCode, now: Instant) {
-        if let Some(submitted) = completion.submitted {
-            if let (Target::Any, Some(node)) = (&submitted.target, completion.node) {
-                self.network.deprioritize(node.id, now);
-            }
-            self.unsent.retry(*submitted, code, &mut self.metadata, &mut self.coordinators, now);
+        let Some(submitted) = completion.submitted else { return };
+
+        if let (Target::Any, Some(node)) = (&submitted.target, completion.node) {
+            self.network.deprioritize(node.id, now);
         }
+        self.unsent.retry(*submitted, code, &mut self.metadata, &mut self.coordinators, now);
     }
 
     /// Like [`retry`](Self::retry), but after a failure without a response. Another broker or a
@@ -187,13 +193,15 @@ impl ClientCore {
         else {
             return bug!("only the response to a submitted request can be held back");
         };
+
         if let Target::Coordinator(key) = &submitted.target {
             self.coordinators.look_up_again(key);
         }
+
         // This also connects to another broker if necessary, and the backoff gives that connection
         // time.
         self.network.deprioritize(node.id, now);
-        submitted.held_response = Some((node, response));
+        submitted.held_response = Some(HeldResponse { node, response });
         self.unsent.retry_later(
             *submitted,
             "it rejected the request, but may no longer be the coordinator",
@@ -239,6 +247,7 @@ impl ClientCore {
         let of_all = self.network.authentication_failure_of_all_nodes(change);
         let is_everywhere = of_all.is_some();
         let Some(failure) = of_all.or_else(|| change.authentication_failure()) else { return };
+
         let is_affected = |token: RequestToken, target: &Target| {
             let node = match target {
                 Target::Coordinator(key) => self.coordinators.known(key),
@@ -276,8 +285,8 @@ impl ClientCore {
     }
 
     /// Sets the index of the manager that is called next.
-    pub(super) fn set_caller(&mut self, place: u8) {
-        self.caller = place;
+    pub(super) fn set_caller(&mut self, index: u8) {
+        self.caller = index;
     }
 
     pub(super) fn handle_event(&mut self, event: Event, now: Instant) {
@@ -288,29 +297,31 @@ impl ClientCore {
     pub(super) fn poll(&mut self, now: Instant) {
         self.updater.poll(&mut self.metadata, &mut self.network, now);
         self.poll_unsent(now);
+
         for node in self.coordinators.take_stale_sources() {
             self.network.deprioritize(node, now);
         }
         for node in self.coordinators.take_former_coordinators() {
             self.network.note_wrong_broker(node, now);
         }
+
         let wanted = self.coordinators.take_wanted();
         if wanted.is_empty() {
             return;
         }
+
         for (key, deadline) in wanted {
             let token = self.network.next_token(RequestOwner::Coordinators);
+            let lookup = FindCoordinators(key.coordinator_type, vec![key.id.to_string()]);
             let request = UnsentRequest {
                 retries_lost: true,
                 hedge_after: Some(LOOKUP_HEDGE),
-                ..UnsentRequest::new(
-                    FindCoordinators(key.coordinator_type, vec![key.id.to_string()]),
-                    deadline,
-                )
+                ..UnsentRequest::new(lookup, deadline)
             };
             self.unsent.submit(token, Target::Any, request, now);
             self.coordinators.note_request(key, token);
         }
+
         self.poll_unsent(now);
     }
 
@@ -325,9 +336,8 @@ impl ClientCore {
         let found = match self.decode::<FindCoordinatorRequest>(&completion, now) {
             Ok(response) => match coordinators_in(response, version).first() {
                 Some(found) if found.error_code.is_ok() => Ok(found.node_id),
-                found => {
-                    Err(found.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |found| found.error_code))
-                }
+                Some(found) => Err(found.error_code),
+                None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             },
             // Another lookup would fail at once too, so the driver would never leave its turn. A
             // controller's listener causes this.
@@ -340,8 +350,12 @@ impl ClientCore {
                 return;
             }
             // If a request still waits for the coordinator, another lookup starts.
-            Err(_) => return drop(self.coordinators.end_lookup(completion.token, None, None, now)),
+            Err(_) => {
+                self.coordinators.end_lookup(completion.token, None, None, now);
+                return;
+            }
         };
+
         match found {
             Err(code) if code.is_retriable() => {
                 let token = completion.token;
@@ -367,18 +381,17 @@ impl ClientCore {
     /// Takes the addresses of coordinators from any FindCoordinator response, even one for an admin
     /// call.
     fn add_coordinators(&mut self, response: &ClientResponse) {
-        if response.api == ApiKey::FindCoordinator
-            && let Ok(outcome) = &response.result
-            && let Ok(found) = outcome.decode::<FindCoordinatorRequest>()
-        {
-            for found in coordinators_in(found, outcome.version) {
-                let is_valid =
-                    found.error_code.is_ok() && found.node_id >= 0 && !found.host.is_empty();
-                if is_valid && let Ok(port) = found.port.try_into() {
-                    let node =
-                        Node { id: found.node_id, host: found.host.into(), port, rack: None };
-                    self.network.add_coordinator(node, self.metadata.cluster());
-                }
+        if response.api != ApiKey::FindCoordinator {
+            return;
+        }
+        let Ok(outcome) = &response.result else { return };
+        let Ok(body) = outcome.decode::<FindCoordinatorRequest>() else { return };
+
+        for found in coordinators_in(body, outcome.version) {
+            let is_valid = found.error_code.is_ok() && found.node_id >= 0 && !found.host.is_empty();
+            if is_valid && let Ok(port) = found.port.try_into() {
+                let node = Node { id: found.node_id, host: found.host.into(), port, rack: None };
+                self.network.add_coordinator(node, self.metadata.cluster());
             }
         }
     }
@@ -386,6 +399,7 @@ impl ClientCore {
     /// The next state change of a connection. The metadata has already handled it.
     pub(super) fn poll_node_change(&mut self) -> Option<NodeStateChange> {
         let change = self.network.poll_state_change()?;
+
         if let Some(failure) = self.network.authentication_failure_of_all_nodes(&change) {
             self.metadata.fail_authentication(failure);
         } else if let Some(refusal) = self.network.login_refusal(&change) {
@@ -393,6 +407,7 @@ impl ClientCore {
         } else if change.change == StateChange::Ready {
             self.metadata.clear_authentication_failure();
         }
+
         self.updater.handle_state_change(&change, &mut self.metadata);
         Some(change)
     }
@@ -404,14 +419,9 @@ impl ClientCore {
                 Some(completion) => completion,
                 None => {
                     let response = self.network.poll_response()?;
-                    let pause = response
-                        .result
-                        .as_ref()
-                        .map_or(Duration::ZERO, |outcome| throttle_time(response.api, outcome));
-                    if !pause.is_zero() {
-                        self.network.throttle(response.node, pause, now);
-                    }
+                    self.apply_throttle(&response, now);
                     self.add_coordinators(&response);
+
                     match response.token.owner {
                         RequestOwner::Manager(_) | RequestOwner::Coordinators => response.into(),
                         RequestOwner::Metadata => {
@@ -426,10 +436,21 @@ impl ClientCore {
                     }
                 }
             };
+
             match completion.token.owner {
-                RequestOwner::Manager(place) => return Some((place, completion)),
+                RequestOwner::Manager(index) => return Some((index, completion)),
                 _ => self.handle_coordinator(completion, now),
             }
+        }
+    }
+
+    /// Pauses the connection of a response, if the broker demands that because of a quota.
+    fn apply_throttle(&mut self, response: &ClientResponse, now: Instant) {
+        let Ok(outcome) = &response.result else { return };
+
+        let pause = throttle_time(response.api, outcome);
+        if !pause.is_zero() {
+            self.network.throttle(response.node, pause, now);
         }
     }
 
@@ -445,13 +466,12 @@ impl ClientCore {
 
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub(super) fn next_timeout(&self) -> Instant {
-        let others = [self.network.next_timeout(), self.updater.next_timeout(&self.metadata)];
-        others
-            .into_iter()
-            .flatten()
-            .chain([self.unsent.next_timeout()])
-            .min()
-            .unwrap_or(Instant::FAR_FUTURE)
+        let timeouts = [
+            self.network.next_timeout(),
+            self.updater.next_timeout(&self.metadata),
+            Some(self.unsent.next_timeout()),
+        ];
+        timeouts.into_iter().flatten().min().unwrap_or(Instant::FAR_FUTURE)
     }
 
     /// Ends all waits for metadata, and closes the connections.

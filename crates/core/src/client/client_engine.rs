@@ -79,9 +79,12 @@ impl<S> ClientEngine<S> {
         probe: impl Fn(&mut Sensors) + Send + Sync + 'static,
     ) -> Self {
         self.handle.metrics().set_role(role, Box::new(probe));
-        match config.metrics_push.unwrap_or(role != MetricsRole::Admin) {
-            true => self.with(TelemetryManager::new(config.request_timeout, seed ^ 714)),
-            false => self,
+
+        let pushes_metrics = config.metrics_push.unwrap_or(role != MetricsRole::Admin);
+        if pushes_metrics {
+            self.with(TelemetryManager::new(config.request_timeout, seed ^ 714))
+        } else {
+            self
         }
     }
 
@@ -101,17 +104,19 @@ impl<S> ClientEngine<S> {
         &self.client.network
     }
 
+    /// Runs `call` with the manager at `index`, which owns all requests and jobs that it starts.
     fn call<T>(
         &mut self,
-        place: usize,
+        index: usize,
         now: Instant,
         call: impl FnOnce(&mut PolledManager<S>, &mut Turn<'_, S>) -> T,
     ) -> Option<T> {
-        let Some(manager) = self.managers.get_mut(place) else {
-            bug!("request manager {place} does not exist");
+        let Some(manager) = self.managers.get_mut(index) else {
+            bug!("request manager {index} does not exist");
             return None;
         };
-        self.client.set_caller(u8::try_from(place).unwrap_or(u8::MAX));
+
+        self.client.set_caller(u8::try_from(index).unwrap_or(u8::MAX));
         let mut turn =
             Turn { state: &mut self.state, client: &mut self.client, now, poll_again: false };
         let returned = call(manager, &mut turn);
@@ -122,38 +127,41 @@ impl<S> ClientEngine<S> {
     /// Passes all new events to the request managers, until there are no more. Returns true if a
     /// manager got a response or new metadata.
     fn dispatch_events(&mut self, now: Instant) -> bool {
-        let mut any = false;
+        let mut has_news = false;
         loop {
             while let Some(change) = self.client.poll_node_change() {
-                for place in 0..self.managers.len() {
-                    self.call(place, now, |polled, turn| polled.manager.handle_node(&change, turn));
+                for index in 0..self.managers.len() {
+                    self.call(index, now, |polled, turn| polled.manager.handle_node(&change, turn));
                 }
             }
-            while let Some((place, completion)) = self.client.poll_completion(now) {
-                any = true;
-                self.call(place.into(), now, |polled, turn| {
+
+            while let Some((index, completion)) = self.client.poll_completion(now) {
+                has_news = true;
+                self.call(index.into(), now, |polled, turn| {
                     polled.manager.handle_completion(completion, turn);
                 });
             }
+
             self.client.poll(now);
             if let Some(change) = self.client.metadata.take_change() {
-                any = true;
-                for place in 0..self.managers.len() {
-                    self.call(place, now, |polled, turn| {
-                        polled.manager.handle_metadata(&change, turn)
+                has_news = true;
+                for index in 0..self.managers.len() {
+                    self.call(index, now, |polled, turn| {
+                        polled.manager.handle_metadata(&change, turn);
                     });
                 }
             }
+
             if !self.client.has_pending_results() {
-                return any;
+                return has_news;
             }
         }
     }
 
     fn poll_managers(&mut self, now: Instant) {
         self.poll_again = false;
-        for place in 0..self.managers.len() {
-            self.call(place, now, |polled, turn| polled.poll_at = polled.manager.poll(turn));
+        for index in 0..self.managers.len() {
+            self.call(index, now, |polled, turn| polled.poll_at = polled.manager.poll(turn));
         }
     }
 
@@ -161,8 +169,10 @@ impl<S> ClientEngine<S> {
     /// passed.
     fn try_to_close(&mut self, now: Instant) {
         let Some(deadline) = self.handle.close_at() else { return };
-        let is_done = (0..self.managers.len()).all(|place| {
-            self.call(place, now, |polled, turn| polled.manager.close(turn)) != Some(false)
+
+        // `all` stops at the first manager that still has work, so the managers close in order.
+        let is_done = (0..self.managers.len()).all(|index| {
+            self.call(index, now, |polled, turn| polled.manager.close(turn)) != Some(false)
         });
         self.close_at = if is_done {
             deadline.min(self.client.network.may_lose_writes_until())
@@ -195,18 +205,22 @@ impl<S: Send> Engine for ClientEngine<S> {
         if self.is_closed {
             return;
         }
+
         // All values of this turn are recorded at this time.
         drop(self.handle.metrics().at(now));
         self.handle.timeouts().wake_due(now);
+
         while let Some(OwnedJob { owner, job }) = self.jobs.pop_front() {
             self.call(owner.into(), now, |polled, turn| polled.manager.handle_job(job, turn));
         }
         self.client.network.poll(now);
         self.dispatch_events(now);
+
         self.try_to_close(now);
         if self.is_closed {
             return;
         }
+
         loop {
             self.poll_managers(now);
             // A manager may have started new work. Do it in this turn, because the next one can be
@@ -215,6 +229,7 @@ impl<S: Send> Engine for ClientEngine<S> {
                 break;
             }
         }
+
         self.try_to_close(now);
     }
 
@@ -226,6 +241,7 @@ impl<S: Send> Engine for ClientEngine<S> {
         if self.is_closed {
             return None;
         }
+
         let managers = self.managers.iter().map(|manager| manager.poll_at);
         let close_at = self.handle.close_at().unwrap_or(Instant::FAR_FUTURE).min(self.close_at);
         let others = [self.client.next_timeout(), self.handle.timeouts().next_at(), close_at];

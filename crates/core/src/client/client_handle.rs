@@ -118,9 +118,16 @@ pub(super) struct CallerTimeouts {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// By deadline and number.
-    callers: BTreeMap<(Instant, u64), Arc<Caller>>,
-    last: u64,
+    callers: BTreeMap<TimeoutKey, Arc<Caller>>,
+    last_number: u64,
+}
+
+/// Orders the waiting callers by their deadlines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TimeoutKey {
+    deadline: Instant,
+    /// Distinguishes callers with the same deadline.
+    number: u64,
 }
 
 #[derive(Debug, Default)]
@@ -144,23 +151,26 @@ impl CallerTimeouts {
 
     pub(super) fn timeout_at(self: &Arc<Self>, deadline: Instant) -> CallerTimeout {
         let caller = Arc::<Caller>::default();
+
         let mut waiting = self.waiting.lock();
-        waiting.last += 1;
-        let key = (deadline, waiting.last);
+        waiting.last_number += 1;
+        let key = TimeoutKey { deadline, number: waiting.last_number };
         waiting.callers.insert(key, Arc::clone(&caller));
         let is_first = self.note_next(&waiting);
         drop(waiting);
+
         if is_first {
             // Wake the driver, because it may have planned to sleep past this deadline.
             self.signal.notify();
         }
+
         CallerTimeout { timeouts: Arc::clone(self), key, caller }
     }
 
     /// Returns true if the first deadline is earlier than before.
     fn note_next(&self, waiting: &Waiting) -> bool {
         let next =
-            waiting.callers.first_key_value().map_or(Instant::FAR_FUTURE, |((at, _), _)| *at);
+            waiting.callers.first_key_value().map_or(Instant::FAR_FUTURE, |(key, _)| key.deadline);
         next.as_nanos() < self.next_at.swap(next.as_nanos(), Ordering::AcqRel)
     }
 
@@ -174,11 +184,13 @@ impl CallerTimeouts {
         if now < self.next_at() {
             return;
         }
+
         let mut waiting = self.waiting.lock();
-        let later = waiting.callers.split_off(&(now, u64::MAX));
+        let later = waiting.callers.split_off(&TimeoutKey { deadline: now, number: u64::MAX });
         let due = std::mem::replace(&mut waiting.callers, later);
         self.note_next(&waiting);
         drop(waiting);
+
         due.into_values().for_each(|caller| caller.wake());
     }
 }
@@ -187,7 +199,7 @@ impl CallerTimeouts {
 #[derive(Debug)]
 pub(super) struct CallerTimeout {
     timeouts: Arc<CallerTimeouts>,
-    key: (Instant, u64),
+    key: TimeoutKey,
     caller: Arc<Caller>,
 }
 

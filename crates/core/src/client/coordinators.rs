@@ -70,10 +70,12 @@ impl Coordinators {
             Some(Lookup::Asked(_)) => return None,
             _ => {}
         }
+
         if self.lookups.len() >= COORDINATORS_MAX {
             self.lookups.retain(|_, lookup| !matches!(lookup, Lookup::Found { .. }));
             self.streaks.clear();
         }
+
         self.lookups.insert(key.clone(), Lookup::Wanted { deadline });
         self.any_wanted = true;
         None
@@ -111,6 +113,7 @@ impl Coordinators {
         if !std::mem::take(&mut self.any_wanted) {
             return Vec::new();
         }
+
         let wanted = |(key, lookup): (&CoordinatorKey, &Lookup)| match lookup {
             Lookup::Wanted { deadline } => Some((key.clone(), *deadline)),
             _ => None,
@@ -150,15 +153,14 @@ impl Coordinators {
         now: Instant,
     ) -> Option<CoordinatorKey> {
         let key = self.key_of(token)?;
-        if found.is_some() {
+
+        if let Some(node) = found {
             self.streaks.remove(&key);
+            self.lookups.insert(key.clone(), Lookup::Found { node, at: now, source });
+        } else {
+            self.lookups.remove(&key);
         }
-        match found {
-            Some(node) => {
-                drop(self.lookups.insert(key.clone(), Lookup::Found { node, at: now, source }))
-            }
-            None => drop(self.lookups.remove(&key)),
-        }
+
         Some(key)
     }
 
@@ -178,8 +180,11 @@ impl Coordinators {
 
     /// Removes a coordinator because of the error that it has returned.
     pub(super) fn note_error(&mut self, key: &CoordinatorKey, code: ErrorCode) {
-        self.former_coordinators
-            .extend(self.known(key).filter(|_| code == ErrorCode::NOT_COORDINATOR));
+        if code == ErrorCode::NOT_COORDINATOR
+            && let Some(node) = self.known(key)
+        {
+            self.former_coordinators.insert(node);
+        }
         self.forget(key);
     }
 

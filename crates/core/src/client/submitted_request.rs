@@ -87,7 +87,14 @@ pub(super) struct SubmittedRequest {
     pub(super) has_new_error: bool,
     pub(super) streak: FailureStreak,
     /// A response that counts only if a new lookup names its broker as the coordinator.
-    pub(super) held_response: Option<(NodeLane, Response)>,
+    pub(super) held_response: Option<HeldResponse>,
+}
+
+/// The response of a broker that may no longer be the coordinator.
+#[derive(Clone, Debug)]
+pub(super) struct HeldResponse {
+    pub(super) node: NodeLane,
+    pub(super) response: Response,
 }
 
 impl SubmittedRequest {
@@ -100,9 +107,12 @@ impl SubmittedRequest {
         if self.attempts.is_empty() {
             return self.retry_at;
         }
-        let hedges = self.target == Target::Any && self.attempts.len() < ATTEMPTS_MAX;
-        let hedge_after = self.request.hedge_after.filter(|_| hedges);
-        hedge_after.map_or(Instant::FAR_FUTURE, |after| self.attempts.hedge_at(after))
+
+        let can_hedge = self.target == Target::Any && self.attempts.len() < ATTEMPTS_MAX;
+        match self.request.hedge_after {
+            Some(after) if can_hedge => self.attempts.hedge_at(after),
+            _ => Instant::FAR_FUTURE,
+        }
     }
 }
 

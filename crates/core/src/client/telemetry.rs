@@ -1,4 +1,5 @@
-//! [`TelemetryManager`]: pushes the client's metrics to the brokers (KIP-714). Kafka: `ClientTelemetryReporter`.
+//! [`TelemetryManager`]: pushes the client's metrics to the brokers (KIP-714). Kafka:
+//! `ClientTelemetryReporter`.
 //!
 //! Telemetry must not disturb the client: it opens and closes no connection, and logs nothing above
 //! `debug`.
@@ -87,9 +88,10 @@ impl TelemetryManager {
     }
 
     fn interval(&self) -> Duration {
-        let millis =
-            u64::try_from(self.subscription.push_interval_ms).ok().filter(|millis| *millis > 0);
-        millis.map_or(DEFAULT_INTERVAL, Duration::from_millis)
+        match u64::try_from(self.subscription.push_interval_ms) {
+            Ok(millis) if millis > 0 => Duration::from_millis(millis),
+            _ => DEFAULT_INTERVAL,
+        }
     }
 
     /// Returns false if no connection takes the request now.
@@ -97,13 +99,16 @@ impl TelemetryManager {
         let is_usable = |node: &NodeId| {
             self.nodes.contains(node) && !turn.client.network.is_unresponsive(*node)
         };
-        self.node = self.node.filter(is_usable).or_else(|| {
-            self.nodes.iter().copied().filter(is_usable).min_by_key(|_| self.rng.random::<u32>())
-        });
+        if !self.node.as_ref().is_some_and(is_usable) {
+            // The smallest of random keys picks a random broker.
+            let usable = self.nodes.iter().copied().filter(is_usable);
+            self.node = usable.min_by_key(|_| self.rng.random::<u32>());
+        }
+        let Some(node) = self.node else { return false };
+
         let request =
             ClientRequest { may_repeat: true, ..ClientRequest::new(request, self.request_timeout) };
-        self.node
-            .is_some_and(|node| turn.client.send_beyond_limit(node, &request, turn.now).is_some())
+        turn.client.send_beyond_limit(node, &request, turn.now).is_some()
     }
 
     /// Takes the next step. Returns when the one after it is due.
@@ -115,9 +120,10 @@ impl TelemetryManager {
             }
             TelemetryPhase::SubscribeAt(at) if turn.now >= at => {
                 let client_instance_id = self.subscription.client_instance_id;
-                match self.send(GetTelemetrySubscriptionsRequest { client_instance_id }, turn) {
-                    true => TelemetryPhase::Subscribing,
-                    false => TelemetryPhase::SubscribeAt(at),
+                if self.send(GetTelemetrySubscriptionsRequest { client_instance_id }, turn) {
+                    TelemetryPhase::Subscribing
+                } else {
+                    TelemetryPhase::SubscribeAt(at)
                 }
             }
             TelemetryPhase::CollectAt(at) if turn.now >= at || is_last => {
@@ -135,6 +141,7 @@ impl TelemetryManager {
             }
             phase => phase,
         };
+
         match self.phase {
             TelemetryPhase::SubscribeAt(at) | TelemetryPhase::CollectAt(at) if turn.now < at => at,
             TelemetryPhase::Ended => Instant::FAR_FUTURE,
@@ -148,11 +155,13 @@ impl TelemetryManager {
         let Ok(mut subscription) = response.decode::<GetTelemetrySubscriptionsRequest>() else {
             return TelemetryPhase::Ended;
         };
+
         // A broker may omit the instance id from its response if the client already has one.
         if self.subscription.client_instance_id != Uuid::ZERO {
             subscription.client_instance_id = self.subscription.client_instance_id;
         }
         tracing::debug!(?subscription, "received a telemetry subscription");
+
         match subscription.error_code {
             ErrorCode::NONE => self.subscription = Arc::new(subscription),
             ErrorCode::THROTTLING_QUOTA_EXCEEDED => {
@@ -163,6 +172,7 @@ impl TelemetryManager {
         if self.subscription.requested_metrics.is_empty() {
             return TelemetryPhase::SubscribeAt(now + self.interval());
         }
+
         // Add jitter, so that clients that started together do not all push at the same moment.
         TelemetryPhase::CollectAt(now + self.interval().mul_f64(self.rng.random_range(0.5..1.5)))
     }
@@ -193,35 +203,34 @@ impl<S> RequestManager<S> for TelemetryManager {
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, S>) {
         let now = turn.now;
-        self.phase =
-            match (std::mem::replace(&mut self.phase, TelemetryPhase::Ended), completion.result) {
-                (TelemetryPhase::Subscribing, Ok(response)) => {
-                    self.handle_subscription(&response, now)
-                }
-                (TelemetryPhase::Subscribing, Err(_)) => {
-                    TelemetryPhase::SubscribeAt(now + RETRY_INTERVAL)
-                }
-                (TelemetryPhase::Pushing { is_last: false, totals }, Ok(response)) => {
-                    let code = response
-                        .decode::<PushTelemetryRequest>()
-                        .map(|response| response.error_code);
-                    self.handle_push(code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR), totals, now)
-                }
-                (TelemetryPhase::Pushing { is_last: false, .. }, Err(_)) => {
-                    TelemetryPhase::CollectAt(now + self.interval())
-                }
-                _ => TelemetryPhase::Ended,
-            };
+        let phase = std::mem::replace(&mut self.phase, TelemetryPhase::Ended);
+
+        self.phase = match (phase, completion.result) {
+            (TelemetryPhase::Subscribing, Ok(response)) => self.handle_subscription(&response, now),
+            (TelemetryPhase::Subscribing, Err(_)) => {
+                TelemetryPhase::SubscribeAt(now + RETRY_INTERVAL)
+            }
+            (TelemetryPhase::Pushing { is_last: false, totals }, Ok(response)) => {
+                let code =
+                    response.decode::<PushTelemetryRequest>().map(|response| response.error_code);
+                self.handle_push(code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR), totals, now)
+            }
+            (TelemetryPhase::Pushing { is_last: false, .. }, Err(_)) => {
+                TelemetryPhase::CollectAt(now + self.interval())
+            }
+            _ => TelemetryPhase::Ended,
+        };
     }
 
     fn handle_node(&mut self, change: &NodeStateChange, turn: &mut Turn<'_, S>) {
         if change.node.lane != Lane::Main {
             return;
         }
+
         let versions = turn.client.network.api_versions(change.node);
-        if versions
-            .is_some_and(|versions| versions.versions(ApiKey::GetTelemetrySubscriptions).is_some())
-        {
+        let accepts_telemetry = versions
+            .is_some_and(|versions| versions.versions(ApiKey::GetTelemetrySubscriptions).is_some());
+        if accepts_telemetry {
             self.nodes.insert(change.node.id);
         } else {
             self.nodes.remove(&change.node.id);
@@ -236,11 +245,14 @@ impl<S> RequestManager<S> for TelemetryManager {
 
     /// Sends the last push.
     fn close(&mut self, turn: &mut Turn<'_, S>) -> bool {
-        if self.nodes.is_empty()
-            || turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT)
-        {
+        if self.nodes.is_empty() {
             return true;
         }
+        let close_at = *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT);
+        if turn.now >= close_at {
+            return true;
+        }
+
         self.advance(turn);
         matches!(self.phase, TelemetryPhase::Ended)
     }
@@ -263,6 +275,7 @@ impl CollectionJob {
         if !otlp::is_requested(&name, &self.subscription.requested_metrics) {
             return None;
         }
+
         if self.subscription.delta_temporality && metric.kind == MetricKind::Counter {
             let key = (name, metric.labels.clone());
             let total = metric.value;
@@ -271,6 +284,7 @@ impl CollectionJob {
                 self.pushed.values.get(&key).filter(|pushed| **pushed <= total).unwrap_or(&0.0);
             self.totals.values.insert(key, total);
         }
+
         Some(metric)
     }
 }
@@ -285,12 +299,15 @@ impl Job for CollectionJob {
             .into_iter()
             .filter_map(|metric| self.select(metric))
             .collect();
+
         let resource = self.metrics.lock().resource.clone();
         let start_time =
             self.metrics.unix_nanos(if is_delta { self.pushed.at } else { Instant::ORIGIN });
         let header =
             PayloadHeader { resource, is_delta, start_time, time: self.metrics.unix_nanos(now) };
         let payload = otlp::encode(&metrics, &header);
+
+        // The broker lists the codecs in the order of its preference. Use the first one that works.
         let compressed = self.subscription.accepted_compression_types.iter().find_map(|id| {
             let mut compressed = Vec::new();
             compress(Compression::from_id((*id).into()).ok()?, None, &payload, &mut compressed)
@@ -298,6 +315,7 @@ impl Job for CollectionJob {
             Some((*id, compressed))
         });
         let (compression_type, payload) = compressed.unwrap_or((0, payload));
+
         self.request = PushTelemetryRequest {
             client_instance_id: self.subscription.client_instance_id,
             subscription_id: self.subscription.subscription_id,

@@ -17,6 +17,7 @@ pub(super) fn throttle_time(api: ApiKey, response: &Response) -> Duration {
     if first_version(api).is_none_or(|first| response.version < first) {
         return Duration::ZERO;
     }
+
     let millis = match api {
         ApiKey::CreateDelegationToken => {
             response.decode::<CreateDelegationTokenRequest>().map(|body| body.throttle_time_ms)
@@ -35,6 +36,7 @@ pub(super) fn throttle_time(api: ApiKey, response: &Response) -> Duration {
         }
         _ => response.decoder().i32("throttle_time_ms"),
     };
+
     Duration::from_millis(u64::try_from(millis.unwrap_or(0)).unwrap_or(0))
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 
 use super::coordinators::{Coordinators, UNRESPONSIVE_LOOKUP_INTERVAL};
-use super::submitted_request::SubmittedRequest;
+use super::submitted_request::{HeldResponse, SubmittedRequest};
 use super::{Completion, Target, UnsentRequest};
 use crate::backoff::RetryBackoff;
 use crate::config::ClientConfig;
@@ -77,7 +77,10 @@ impl UnsentRequests {
         mut request: UnsentRequest,
         now: Instant,
     ) {
-        request.hedge_after = request.hedge_after.filter(|_| self.hedges_requests);
+        if !self.hedges_requests {
+            request.hedge_after = None;
+        }
+
         let submitted = SubmittedRequest {
             token,
             target,
@@ -93,6 +96,7 @@ impl UnsentRequests {
             held_response: None,
         };
         self.requests.insert(token, submitted);
+
         // Request another turn, because a closing manager may submit the request at the end of this
         // one.
         self.wake_at = now;
@@ -109,7 +113,7 @@ impl UnsentRequests {
     ) {
         match &submitted.target {
             Target::Coordinator(key) if code.is_stale_coordinator() => {
-                coordinators.note_error(key, code)
+                coordinators.note_error(key, code);
             }
             target if code.refreshes_metadata() => {
                 refresh_for(target, RefreshReason::Stale(code), metadata, now);
@@ -173,7 +177,11 @@ impl UnsentRequests {
         if self.requests.is_empty() && self.waiting == 0 {
             return;
         }
+
         self.release_confirmed_responses(coordinators);
+
+        // The methods below need `self` and a request at the same time, so the requests are taken
+        // out meanwhile.
         let mut requests = std::mem::take(&mut self.requests);
         let is_late =
             |_: &RequestToken, submitted: &mut SubmittedRequest| now >= submitted.request.deadline;
@@ -181,6 +189,7 @@ impl UnsentRequests {
         for (_, submitted) in late {
             self.time_out(submitted, metadata, network, coordinators, now);
         }
+
         let mut stranded = Vec::new();
         for submitted in requests.values_mut() {
             let check_again_at = self.advance(submitted, metadata, network, coordinators, now);
@@ -189,15 +198,18 @@ impl UnsentRequests {
             match watch_coordinator(submitted, network, coordinators, now) {
                 Ok(watch_at) => self.wake_at = self.wake_at.min(watch_at),
                 Err(former) => {
-                    stranded.extend(submitted.attempts.tokens().map(|token| (token, former)))
+                    stranded.extend(submitted.attempts.tokens().map(|token| (token, former)));
                 }
             }
         }
+
         let waiting = requests.values().filter(|submitted| submitted.attempts.is_empty()).count();
         if std::mem::replace(&mut self.waiting, waiting) != waiting {
             network.metrics().lock().client().record(SensorId::UnsentRequests, waiting as f64);
         }
         self.requests = requests;
+
+        // These attempts wait at a broker that is no longer the coordinator, so they count as lost.
         for (token, former) in stranded {
             let reason = "another broker is the coordinator now".into();
             let failure =
@@ -212,12 +224,13 @@ impl UnsentRequests {
     fn release_confirmed_responses(&mut self, coordinators: &Coordinators) {
         let is_confirmed =
             |_: &RequestToken, submitted: &mut SubmittedRequest| match &submitted.held_response {
-                Some((node, _)) => coordinators.known_for(&submitted.target) == Some(node.id),
+                Some(held) => coordinators.known_for(&submitted.target) == Some(held.node.id),
                 None => false,
             };
         let confirmed: Vec<_> = self.requests.extract_if(.., is_confirmed).collect();
+
         for (_, submitted) in confirmed {
-            if let Some((node, response)) = submitted.held_response.clone() {
+            if let Some(HeldResponse { node, response }) = submitted.held_response.clone() {
                 self.end(submitted, Some(node), Ok(response));
             }
         }
@@ -251,6 +264,7 @@ impl UnsentRequests {
         {
             coordinators.forget(key);
         }
+
         self.end_attempt(token, node, result, now);
     }
 
@@ -266,14 +280,12 @@ impl UnsentRequests {
             return bug!("{token:?} is an attempt of no request");
         };
         submitted.attempts.remove(token);
+
+        let may_retry = submitted.request.retries_lost && submitted.can_retry();
+        // If the same request is in flight to another broker, that attempt may still succeed.
+        let has_other_attempts = !submitted.attempts.is_empty();
         match result {
-            // The same request is in flight to another broker: wait for that instead of the
-            // backoff.
-            Err(failure)
-                if is_lost(&failure)
-                    && ((submitted.request.retries_lost && submitted.can_retry())
-                        || !submitted.attempts.is_empty()) =>
-            {
+            Err(failure) if is_lost(&failure) && (may_retry || has_other_attempts) => {
                 self.retry_later(submitted, &failure.to_string(), now);
             }
             result => self.end(submitted, Some(node), result),
@@ -359,6 +371,7 @@ impl UnsentRequests {
         if now < next_attempt_at {
             return next_attempt_at;
         }
+
         let node = match route(submitted, metadata, network, coordinators, now) {
             Route::To(node) => node,
             Route::Wait(until) => return until.max(now + ROUTE_RETRY_INTERVAL_MIN),
@@ -367,11 +380,13 @@ impl UnsentRequests {
                 return Instant::FAR_FUTURE;
             }
         };
+
         let lane = (node, submitted.request.lane);
         if !network.ready(lane, now) {
             return network.poll_delay(lane, now);
         }
         submitted.unroutable_at = None;
+
         let UnsentRequest { request, may_wait, may_repeat, timeout, .. } =
             submitted.request.clone();
         let timeout = timeout.unwrap_or(self.request_timeout + may_wait);
@@ -382,6 +397,7 @@ impl UnsentRequests {
         let Ok(token) = network.send(lane, RequestOwner::Submitted, request, now) else {
             return Instant::FAR_FUTURE;
         };
+
         network.metrics().lock().client().time(SensorId::UnsentTime, now - next_attempt_at);
         self.attempts.insert(token, submitted.token);
         submitted.attempts.add(token, node, now);
@@ -402,6 +418,7 @@ pub(super) fn wait_reason_of(
         Target::Coordinator(key) => coordinators.known(key),
         target => target.node_in(metadata.cluster()),
     };
+
     let of_node = || {
         [Lane::Main, submitted.request.lane]
             .into_iter()
@@ -424,7 +441,12 @@ fn report_error(
 ) {
     let SubmittedRequest { token, target, request, last_error, has_new_error, streak, .. } =
         submitted;
-    let (true, Some(cause)) = (std::mem::take(has_new_error), last_error) else { return };
+    let is_new = std::mem::take(has_new_error);
+    let Some(cause) = last_error else { return };
+    if !is_new {
+        return;
+    }
+
     if token.owner == RequestOwner::Coordinators {
         coordinators.report_failure(*token, cause, warnings, now);
     } else if request.deadline == Instant::FAR_FUTURE {
@@ -452,20 +474,25 @@ fn route(
         };
         let max_age =
             |node| if is_unresponsive(node) { UNRESPONSIVE_LOOKUP_INTERVAL } else { Duration::MAX };
-        let found = coordinators.find(key, max_age, submitted.request.deadline, now);
-        // The result of the lookup triggers another attempt.
-        return found.map_or(Route::Wait(Instant::FAR_FUTURE), |node| {
-            Some(node).filter(is_known).map_or(Route::Unknown, Route::To)
-        });
+
+        return match coordinators.find(key, max_age, submitted.request.deadline, now) {
+            Some(node) if is_known(&node) => Route::To(node),
+            Some(_) => Route::Unknown,
+            // The result of the lookup triggers another attempt.
+            None => Route::Wait(Instant::FAR_FUTURE),
+        };
     }
+
     if let Target::Node(node) = submitted.target
         && network.is_unlisted(node)
     {
         return Route::To(node);
     }
+
     if submitted.target != Target::Any {
         return submitted.target.node_in(metadata.cluster()).map_or(Route::Unknown, Route::To);
     }
+
     submitted.attempts.next_node(network, |_| false, now).map_or_else(Route::Wait, Route::To)
 }
 
@@ -480,15 +507,18 @@ fn watch_coordinator(
     now: Instant,
 ) -> Result<Instant, NodeId> {
     let Target::Coordinator(key) = &submitted.target else { return Ok(Instant::FAR_FUTURE) };
+
     let asked = submitted.attempts.last_node();
     let is_unresponsive = asked
         .is_some_and(|asked| network.is_unresponsive_for((asked, submitted.request.lane).into()));
     if !is_unresponsive && now < submitted.submitted_at + WATCH_INTERVAL {
         return Ok(coordinators.next_check_at(key, now));
     }
+
     let max_age = if is_unresponsive { UNRESPONSIVE_LOOKUP_INTERVAL } else { WATCH_INTERVAL };
-    match asked.zip(coordinators.find(key, |_| max_age, submitted.request.deadline, now)) {
-        Some((asked, found)) if asked != found => Err(asked),
+    let found = coordinators.find(key, |_| max_age, submitted.request.deadline, now);
+    match (asked, found) {
+        (Some(asked), Some(found)) if asked != found => Err(asked),
         _ => Ok(coordinators.next_check_at(key, now)),
     }
 }
@@ -500,6 +530,7 @@ fn demand_route(submitted: &mut SubmittedRequest, metadata: &mut Metadata, now: 
         return;
     }
     submitted.unroutable_at = Some(version);
+
     if version > 0 {
         submitted.last_error = Some(submitted.target.missing_in(metadata.cluster()).into());
         submitted.has_new_error = true;
@@ -511,7 +542,7 @@ fn demand_route(submitted: &mut SubmittedRequest, metadata: &mut Metadata, now: 
 fn refresh_for(target: &Target, reason: RefreshReason, metadata: &mut Metadata, now: Instant) {
     match target {
         Target::Leader { topic, .. } if reason == RefreshReason::Missing => {
-            metadata.add_topic(topic, now)
+            metadata.add_topic(topic, now);
         }
         _ => drop(metadata.request_update(reason)),
     }
