@@ -9,7 +9,7 @@ use std::time::Duration;
 use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
 use milena_protocol::ApiKey;
 
-use super::catalog::{MetricRow, MetricScope, MetricsRole};
+use super::catalog::{MetricRow, MetricScope, MetricTable, MetricsRole};
 use super::sensor::{SampleClock, SensorId, SensorSet, SensorWriter, Stat};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::config::ClientConfig;
@@ -134,11 +134,13 @@ impl ClientMetrics {
     pub fn snapshot(&self, now: Instant) -> Metrics {
         let mut metrics = Metrics::default();
         let Some((role, probe)) = self.source.get() else { return metrics };
+
         let mut sensors = self.at(now).clone();
         probe(&mut sensors);
         if sensors.polls.running > 0 {
             sensors.client().record(SensorId::Polls, 1.0);
         }
+
         metrics.push(Metric {
             group: "app-info",
             name: "version".into(),
@@ -150,10 +152,10 @@ impl ClientMetrics {
         if let Some(extension) = self.extension.get() {
             extension(&mut metrics, &self.labels, now);
         }
-        for (group, scope, rows) in role.tables() {
-            sensors
-                .client()
-                .record(SensorId::MetricCount, (metrics.iter().len() + rows.len()) as f64);
+
+        for MetricTable { group, scope, rows } in role.tables() {
+            let count = metrics.iter().len() + rows.len();
+            sensors.client().record(SensorId::MetricCount, count as f64);
             sensors.for_each(scope, &self.labels, |labels, set| {
                 metrics.extend(rows.iter().map(|&MetricRow { name, sensor, stat, help }| Metric {
                     group,
@@ -169,6 +171,7 @@ impl ClientMetrics {
                 }));
             });
         }
+
         metrics
     }
 }
@@ -228,6 +231,7 @@ impl Sensors {
     ) {
         let Some(set) = self.partitions.get_mut(partition).map(Arc::make_mut) else { return };
         set.unread_until.take_if(|until| position >= *until);
+
         for set in [set, &mut self.client] {
             set.writer(&self.clock)
                 .record(SensorId::Lag, end.saturating_sub(position).max(0) as f64)
@@ -255,8 +259,13 @@ impl Sensors {
         let now = self.now();
         let PollTimes { running, began_at, ended_at } = self.polls;
         self.polls = PollTimes { running: running + 1, began_at: Some(now), ended_at };
-        if let Some(began_at) = began_at.filter(|at| *at < now) {
-            let in_poll = if running > 0 { now } else { ended_at } - began_at;
+
+        if let Some(began_at) = began_at
+            && began_at < now
+        {
+            // If an earlier poll is still running, the application has been in a poll all the time.
+            let in_poll_until = if running > 0 { now } else { ended_at };
+            let in_poll = in_poll_until - began_at;
             self.client()
                 .time(SensorId::TimeBetweenPolls, now - began_at)
                 .record(SensorId::PollIdleRatio, in_poll.div_duration_f64(now - began_at));
@@ -274,6 +283,7 @@ impl Sensors {
         let clock = &self.clock;
         self.nodes.retain(|_, set| clock.now < set.used_at + IDLE_TIMEOUT);
         self.topics.retain(|_, set| clock.now < set.used_at + IDLE_TIMEOUT);
+
         if !self.keeps_idle_partitions {
             self.partitions
                 .retain(|_, set| set.used_at >= clock.oldest || set.unread_until.is_some());

@@ -12,7 +12,8 @@ pub enum SensorId {
     // All clients.
     ConnectionsOpened, ConnectionsClosed, OpenConnections,
     Logins, LoginsWithoutRenewal, FailedLogins, LoginRenewals, FailedLoginRenewals,
-    Frames, Requests, Responses, RequestsInFlight, RequestLatency, UnsentRequests, UnsentTime, ThrottleTime,
+    Frames, Requests, Responses, RequestsInFlight, RequestLatency,
+    UnsentRequests, UnsentTime, ThrottleTime,
     Turns, StartTime, MetricCount,
     // Producers.
     RecordsSent, RecordsRetried, RecordsFailed, RecordSize, RecordsPerRequest,
@@ -20,7 +21,8 @@ pub enum SensorId {
     BufferTotal, BufferAvailable, BufferWaiters, BufferExhausted,
     MetadataAge,
     // Consumers.
-    Fetches, FetchSize, RecordsConsumed, BytesConsumed, Lag, Lead, ReadReplica, Polls, TimeBetweenPolls, PollIdleRatio,
+    Fetches, FetchSize, RecordsConsumed, BytesConsumed, Lag, Lead, ReadReplica,
+    Polls, TimeBetweenPolls, PollIdleRatio,
     // Members of groups.
     AssignedPartitions, Commits, Heartbeats, Joins, Syncs,
     Rebalances, FailedRebalances, AssignedCallback, RevokedCallback, LostCallback,
@@ -84,6 +86,7 @@ impl SampleClock {
         if now < self.current + self.window {
             return false;
         }
+
         let window = (Instant::ORIGIN + self.window).as_nanos();
         let index = now.as_nanos() / window;
         self.current = Instant::from_nanos(index * window);
@@ -117,11 +120,17 @@ impl Sample {
     }
 }
 
+#[derive(Clone, Copy, Debug)]
+struct RecordedValue {
+    at: Instant,
+    value: f64,
+}
+
 #[derive(Clone, Debug, Default)]
 struct Sensor {
     count: f64,
     total: f64,
-    last: Option<(Instant, f64)>,
+    last: Option<RecordedValue>,
     /// At most metrics.num.samples, with their start. Oldest first.
     samples: Vec<(Instant, Sample)>,
 }
@@ -130,7 +139,8 @@ impl Sensor {
     fn record(&mut self, value: f64, clock: &SampleClock) {
         self.count += 1.0;
         self.total += value;
-        self.last = Some((clock.now, value));
+        self.last = Some(RecordedValue { at: clock.now, value });
+
         let single = Sample { count: 1.0, sum: value, min: value, max: value };
         match self.samples.last_mut() {
             Some((start, sample)) if *start == clock.current => *sample = sample.merge(single),
@@ -145,6 +155,7 @@ impl Sensor {
     fn read(&self, stat: Stat, clock: &SampleClock) -> f64 {
         let recent = self.samples.iter().filter(|(start, _)| *start >= clock.oldest);
         let recent = recent.fold(Sample::EMPTY, |all, (_, sample)| all.merge(*sample));
+
         match stat {
             Stat::Total | Stat::Level => self.total,
             Stat::Rate => recent.sum / clock.seconds(),
@@ -154,10 +165,10 @@ impl Sensor {
             Stat::Avg => recent.sum / recent.count,
             Stat::Max => recent.max,
             Stat::Min => recent.min,
-            Stat::Last => self.last.map_or(0.0, |(_, value)| value),
+            Stat::Last => self.last.map_or(0.0, |last| last.value),
             Stat::Ratio => recent.sum / 1e9 / clock.seconds(),
             Stat::RestRatio => (1.0 - self.read(Stat::Ratio, clock)).max(0.0),
-            Stat::Age => self.last.map_or(-1.0, |(at, _)| (clock.now - at).as_secs_f64()),
+            Stat::Age => self.last.map_or(-1.0, |last| (clock.now - last.at).as_secs_f64()),
         }
     }
 }
