@@ -38,6 +38,7 @@ impl ExponentialBackoff {
         if self.initial == self.max {
             return self.initial;
         }
+
         let factor = 2f64.powi(i32::try_from(attempts.min(62)).unwrap_or(62));
         let term = (self.initial.as_secs_f64() * factor).min(self.max.as_secs_f64());
         let spread = 1.0 + self.jitter * (rng.random::<f64>() * 2.0 - 1.0);

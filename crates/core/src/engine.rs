@@ -20,8 +20,8 @@ use crate::metrics::ClientMetrics;
 use crate::time::Instant;
 
 /// The error if an engine is dropped without `close`.
-pub(crate) const DRIVER_LOST: &str = "the client's driver stopped unexpectedly, which is a bug in the client: see its panic \
-    message for details";
+pub(crate) const DRIVER_LOST: &str = "the client's driver stopped unexpectedly, which is a bug in \
+    the client: see its panic message for details";
 
 /// The id of a connection. It is never reused, so late events of a closed connection can be
 /// recognized and ignored.

@@ -1,9 +1,8 @@
 //! [`Error`]: the one error type of the client. `milena` re-exports it.
 //!
 //! An error is created where its cause is known, with its text, kind and retry rule:
-//! `Error::from_code(code).at(&partition).context("cannot
-//! commit")`. The enums on which the core decides, such as `RequestFailure` and `ProduceError`,
-//! have their conversions beside them.
+//! `Error::from_code(code).at(&partition).context("cannot commit")`. The enums on which the core
+//! decides, such as `RequestFailure` and `ProduceError`, have their conversions beside them.
 
 mod advice;
 #[cfg(test)]
@@ -176,7 +175,7 @@ impl Error {
 
     /// Returns the error that [`other`](Self::other) has wrapped, if it has this type.
     pub fn downcast_ref<E: StdError + 'static>(&self) -> Option<&E> {
-        self.cause_as().filter(|_| self.0.kind == ErrorKind::Other)
+        if self.0.kind == ErrorKind::Other { self.cause_as() } else { None }
     }
 
     /// Returns the kind of the error.
@@ -293,16 +292,22 @@ impl Error {
         if code.is_ok() {
             return Ok(());
         }
+
         let text = format!("topic `{topic}`: {code}: {}", message.unwrap_or(code.message()));
         Err(Self::of_code(code, text).in_topic(&topic.into()))
     }
 
     /// The error that a broker returned for a request or one of its entries, if `code` is one.
     pub fn check_response(code: ErrorCode, message: Option<String>) -> Result<()> {
-        match message.filter(|message| !message.is_empty()) {
-            _ if code.is_ok() => Ok(()),
-            Some(message) => Err(Self::of_code(code, format!("{code}: {message}"))),
-            None => Err(Self::from_code(code)),
+        if code.is_ok() {
+            return Ok(());
+        }
+
+        match message {
+            Some(message) if !message.is_empty() => {
+                Err(Self::of_code(code, format!("{code}: {message}")))
+            }
+            _ => Err(Self::from_code(code)),
         }
     }
 
@@ -329,7 +334,10 @@ impl Error {
 
     /// Replaces the text and the advice.
     pub fn with_text(self, cause: impl Into<BoxError>) -> Self {
-        self.edit(|details| (details.cause, details.advice) = (cause.into().into(), None))
+        self.edit(|details| {
+            details.cause = cause.into().into();
+            details.advice = None;
+        })
     }
 
     pub fn with_advice(self, advice: impl Into<Option<Advice>>) -> Self {
@@ -394,15 +402,16 @@ impl Error {
         if self.is_fatal() || self.kind() == ErrorKind::Closed {
             return self.edit(|details| details.mark = Some(&ProducerEnded));
         }
+
         let is_outage = match self.kind() {
             ErrorKind::Timeout
             | ErrorKind::Unreachable
             | ErrorKind::BufferFull
-            | ErrorKind::WouldBlock => true,
-            ErrorKind::UnknownTopic | ErrorKind::NotAuthorized | ErrorKind::NotAuthenticated => {
-                true
-            }
-            ErrorKind::Unsupported => true,
+            | ErrorKind::WouldBlock
+            | ErrorKind::UnknownTopic
+            | ErrorKind::NotAuthorized
+            | ErrorKind::NotAuthenticated
+            | ErrorKind::Unsupported => true,
             ErrorKind::Refused if self.is_retriable() => true,
             // A broker blames a record only with these codes. Without a code, the producer itself
             // has refused the record.
@@ -417,6 +426,7 @@ impl Error {
             ),
             _ => false,
         };
+
         self.edit(|details| details.mark = is_outage.then_some(&Unavailable))
     }
 

@@ -1,4 +1,5 @@
-//! [`bug!`]: marks a case that cannot occur, so that a reader can tell it from a normal one, and tests notice it.
+//! [`bug!`]: marks a case that cannot occur, so that a reader can tell it from a normal one, and
+//! tests notice it.
 //!
 //! Invariants of a whole state are in
 //! [`Engine::check_invariants`](crate::engine::Engine::check_invariants).
@@ -31,6 +32,7 @@ pub(crate) fn report(is_logged: &AtomicBool, message: Arguments<'_>) {
     if cfg!(debug_assertions) {
         panic!("bug in the client: {message}");
     }
+
     if !is_logged.swap(true, Ordering::Relaxed) {
         let place = Location::caller();
         tracing::error!("bug in the client at {place}, please report it: {message}");

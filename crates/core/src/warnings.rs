@@ -1,4 +1,5 @@
-//! [`Warnings`]: tells the operator about problems that the client handles by itself, so that no call returns them as an error.
+//! [`Warnings`]: tells the operator about problems that the client handles by itself, so that no
+//! call returns them as an error.
 //!
 //! There are two kinds. One is a retry without an end, which looks like an idle client from
 //! outside. The other is a reset of a consumer's position, which skips or repeats records.
@@ -133,8 +134,14 @@ impl Activity {
 /// The consecutive failures of one piece of work.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FailureStreak {
-    /// The times of the first and the latest failure.
-    span: Option<(Instant, Instant)>,
+    span: Option<FailureSpan>,
+}
+
+/// The times of the first and the latest failure of a streak.
+#[derive(Clone, Copy, Debug)]
+struct FailureSpan {
+    first_at: Instant,
+    latest_at: Instant,
 }
 
 impl FailureStreak {
@@ -217,6 +224,24 @@ struct FailingSubject {
     next_warning_at: Instant,
 }
 
+impl FailingWork {
+    /// Records a warning. Returns the number of subjects that it covers: those that have failed
+    /// within [`WARNING_DELAY`].
+    fn note_warning(&mut self, now: Instant) -> usize {
+        self.next_warning_at = now + WARNING_DELAY;
+        self.subjects.retain(|_, failing| now < failing.failed_at + WARNING_INTERVAL);
+
+        let mut count = 0;
+        for failing in self.subjects.values_mut() {
+            if now < failing.failed_at + WARNING_DELAY {
+                failing.next_warning_at = now + WARNING_INTERVAL;
+                count += 1;
+            }
+        }
+        count
+    }
+}
+
 /// Limits the memory for work that recovers before it causes a warning. Further subjects still
 /// warn, but replace others in the count.
 const SUBJECTS_MAX: usize = 100_000;
@@ -232,12 +257,15 @@ impl Warnings {
     /// was then abandoned in between, or it succeeded without a sign, like an idle partition that
     /// fetch responses leave out.
     pub(crate) fn extend(&self, streak: &mut FailureStreak, at: Instant) -> Instant {
-        let (first, latest) = match streak.span {
-            Some((first, latest)) if at <= self.streak_ends_at(latest) => (first, latest.max(at)),
-            _ => (at, at),
+        let span = match streak.span {
+            Some(span) if at <= self.streak_ends_at(span.latest_at) => {
+                FailureSpan { latest_at: span.latest_at.max(at), ..span }
+            }
+            _ => FailureSpan { first_at: at, latest_at: at },
         };
-        streak.span = Some((first, latest));
-        first
+
+        streak.span = Some(span);
+        span.first_at
     }
 
     fn streak_ends_at(&self, last_failure_at: Instant) -> Instant {
@@ -291,26 +319,21 @@ impl Warnings {
         }
         let failing = work.subjects.entry(subject.to_string()).or_default();
         failing.failed_at = now;
-        if duration < activity.delay()
-            || now < failing.next_warning_at
-            || now < work.next_warning_at
-        {
+
+        let is_due = duration >= activity.delay()
+            && now >= failing.next_warning_at
+            && now >= work.next_warning_at;
+        if !is_due {
             return;
         }
-        work.next_warning_at = now + WARNING_DELAY;
-        work.subjects.retain(|_, failing| now < failing.failed_at + WARNING_INTERVAL);
-        let mut count = 0;
-        for failing in
-            work.subjects.values_mut().filter(|failing| now < failing.failed_at + WARNING_DELAY)
-        {
-            failing.next_warning_at = now + WARNING_INTERVAL;
-            count += 1;
-        }
+
+        let count = work.note_warning(now);
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         let verb = activity.verb();
         let seconds = duration.as_secs();
         let text =
             format!("cannot {verb} {subject}{others} (still trying after {seconds} s): {cause}");
+
         match self.observer.0.get() {
             Some(observer) => observer(WarningKind::Retry, &text),
             // A separate log target lets a program hide this warning if it reports the problem

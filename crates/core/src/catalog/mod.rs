@@ -85,6 +85,7 @@ impl CatalogEntry {
     pub fn all() -> impl Iterator<Item = Self> {
         let mut entries = Entries::new();
         add_configurations(&mut entries);
+
         for [name, default, support, note] in rows(include_str!("catalog.tsv")) {
             let support = match support {
                 "works" => Support::Works,
@@ -95,6 +96,7 @@ impl CatalogEntry {
             entries
                 .insert(name, Self { name, clients, default: default.to_owned(), support, note });
         }
+
         entries.into_values()
     }
 
@@ -150,12 +152,11 @@ fn check_setting(
         Some(Ok(())) => return Ok(()),
         Some(Err(expected)) => expected,
         None => {
-            return check_without_row(
-                CatalogEntry::find(name).ok_or_else(|| unknown(name))?,
-                value,
-            );
+            let entry = CatalogEntry::find(name).ok_or_else(|| unknown(name))?;
+            return check_without_row(entry, value);
         }
     };
+
     let key = name.to_owned();
     if name == "partitioner.class" {
         let advice =
@@ -167,6 +168,7 @@ fn check_setting(
         });
     }
 
+    // If one entry of a list is invalid, the error shows that entry instead of the whole list.
     let invalid_index = match name {
         "bootstrap.servers" => list_items(value).position(|entry| parse_address(entry).is_none()),
         "milena.address.map" => parse_address_map(value).err(),
@@ -180,6 +182,7 @@ fn check_setting(
         }
         value = entry;
     }
+
     Err(ConfigError::Invalid { key, value: printable_value(value).to_owned(), expected })
 }
 
@@ -198,9 +201,11 @@ fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError
         Support::Accepted => !key.ends_with("serializer") || is_bytes_serializer(value),
         Support::Refused => value.eq_ignore_ascii_case(&entry.default),
     };
+
     if is_accepted || value.is_empty() {
         return Ok(());
     }
+
     Err(ConfigError::Unsupported {
         key,
         value: printable_value(value).to_owned(),
@@ -225,12 +230,14 @@ fn unknown(name: &str) -> ConfigError {
 fn most_similar_name(name: &str) -> Option<&'static str> {
     const MAX_DISTANCE: usize = 3;
     let length = name.chars().count();
+
     // The distance is at least the difference of the lengths, so most names need no comparison.
     let candidates =
         CatalogEntry::all().filter(|entry| entry.name.len().abs_diff(length) <= MAX_DISTANCE);
+
     let (distance, nearest) =
         candidates.map(|entry| (distance(name, entry.name), entry.name)).min()?;
-    (distance <= MAX_DISTANCE).then_some(nearest)
+    if distance <= MAX_DISTANCE { Some(nearest) } else { None }
 }
 
 /// Whether this Java class passes bytes or text on unchanged.
@@ -243,7 +250,11 @@ fn is_bytes_serializer(class: &str) -> bool {
 /// The Levenshtein distance between two strings.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
+
+    // `row[j]` is the distance between the part of `a` read so far and the first `j` characters of
+    // `b`.
     let mut row: Vec<usize> = (0..=b.len()).collect();
+
     for (i, x) in a.chars().enumerate() {
         let mut diagonal = i;
         row[0] = i + 1;
@@ -253,5 +264,6 @@ fn distance(a: &str, b: &str) -> usize {
             row[j + 1] = substituted.min(row[j] + 1).min(diagonal + 1);
         }
     }
+
     row[b.len()]
 }

@@ -43,7 +43,8 @@ settings! {
     "client.id" client_id: String = "milena".to_owned(), TEXT;
     /// Whether connections have TLS and a login: `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT` or
     /// `SASL_SSL`.
-    "security.protocol" security_protocol: SecurityProtocol = SecurityProtocol::Plaintext, SecurityProtocol::FORM;
+    "security.protocol" security_protocol: SecurityProtocol = SecurityProtocol::Plaintext,
+        SecurityProtocol::FORM;
     /// The mechanism of the login: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`,
     /// `AWS_MSK_IAM` or `GSSAPI`.
     "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), TEXT;
@@ -56,13 +57,17 @@ settings! {
     /// The first pause before the client connects to a broker again.
     "reconnect.backoff.ms" reconnect_backoff: Duration = Duration::from_millis(50), millis(0..);
     /// The maximum pause before a new connection. The pause grows with each failure.
-    "reconnect.backoff.max.ms" reconnect_backoff_max: Duration = Duration::from_secs(1), millis(0..);
+    "reconnect.backoff.max.ms" reconnect_backoff_max: Duration = Duration::from_secs(1),
+        millis(0..);
     /// The timeout for opening a connection.
-    "socket.connection.setup.timeout.ms" connection_setup_timeout: Duration = Duration::from_secs(10), millis(0..);
+    "socket.connection.setup.timeout.ms"
+        connection_setup_timeout: Duration = Duration::from_secs(10), millis(0..);
     /// The maximum timeout for opening a connection. The timeout grows with each failure.
-    "socket.connection.setup.timeout.max.ms" connection_setup_timeout_max: Duration = Duration::from_secs(30), millis(0..);
+    "socket.connection.setup.timeout.max.ms"
+        connection_setup_timeout_max: Duration = Duration::from_secs(30), millis(0..);
     /// The client closes a connection without requests after this time. -1 keeps it open.
-    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_secs(540), MILLIS_OR_NEVER;
+    "connections.max.idle.ms" connections_max_idle: Duration = Duration::from_secs(540),
+        MILLIS_OR_NEVER;
     /// The size of a socket's send buffer. With -1 the system adapts it to the connection.
     "send.buffer.bytes" send_buffer: Option<u32> = None, socket_buffer();
     /// The size of a socket's receive buffer. With -1 the system adapts it to the connection.
@@ -77,14 +82,16 @@ settings! {
     "metadata.recovery.strategy" rebootstrap: bool = true, RECOVERY_STRATEGY;
     /// If the metadata could not be refreshed for this time, the client starts again with
     /// bootstrap.servers.
-    "metadata.recovery.rebootstrap.trigger.ms" rebootstrap_trigger: Duration = Duration::from_secs(300), millis(0..);
+    "metadata.recovery.rebootstrap.trigger.ms"
+        rebootstrap_trigger: Duration = Duration::from_secs(300), millis(0..);
     /// Whether to refuse a connection that leads to a different cluster or broker than expected. As
     /// in Kafka, the check is active only with metadata.recovery.strategy=rebootstrap, which lets
     /// the client switch to a new cluster.
     "metadata.cluster.check.enable" metadata_cluster_check: bool = true, BOOLEAN;
     /// Whether a metadata request may create a missing topic. The default is `true` for a producer
     /// and `false` for a consumer.
-    "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None, Optional(BOOLEAN, &[]);
+    "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None,
+        Optional(BOOLEAN, &[]);
     /// The maximum number of unanswered requests on one connection.
     "max.in.flight.requests.per.connection" max_in_flight: usize = 5, int(1..=INT_MAX);
     /// Whether the client pushes its metrics to brokers that ask for them (KIP-714). By default,
@@ -93,14 +100,16 @@ settings! {
     /// The number of samples that rates, averages and maximums cover.
     "metrics.num.samples" metrics_samples: u32 = 2, int(1..=INT_MAX);
     /// The length of a sample.
-    "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis(0..);
+    "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30),
+        millis(0..);
     /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does
     /// not.
     "metrics.recording.level" has_debug_metrics: bool = false, RECORDING_LEVEL;
     /// The minimum time without a response before a broker counts as unresponsive. The client waits
     /// longer if the broker is usually slow. It then asks other brokers for new leaders, without
     /// failing any request. 0 disables this detection.
-    "milena.unresponsive.timeout.min.ms" unresponsive_timeout_min: Duration = Duration::from_millis(500), millis(0..);
+    "milena.unresponsive.timeout.min.ms"
+        unresponsive_timeout_min: Duration = Duration::from_millis(500), millis(0..);
     /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is
     /// added. A response may also have only one array element for every 32 bytes of this limit. A
     /// million elements are always allowed.
@@ -122,6 +131,7 @@ const BOOTSTRAP: Custom<Vec<(String, u16)>> = Custom {
     format: |list| Vec::from_iter(list.iter().map(format_address)).join(","),
     expected: "host:port, such as `localhost:9092` or `[::1]:9092`",
 };
+
 const ADDRESS_MAP: Custom<Vec<[(String, u16); 2]>> = Custom {
     config_type: ConfigType::List,
     parse: |list| parse_address_map(list).ok(),
@@ -132,12 +142,14 @@ const ADDRESS_MAP: Custom<Vec<[(String, u16); 2]>> = Custom {
     expected: "a list such as `b1:9092=localhost:19092,b2:9092=localhost:19093`, with each \
         advertised address once",
 };
+
 const SOCKS5_PROXY: Custom<Option<(String, u16)>> = Custom {
     config_type: ConfigType::String,
     parse: |text| if text.is_empty() { Some(None) } else { parse_proxy(text).map(Some) },
     format: |proxy| proxy.as_ref().map(format_address).unwrap_or_default(),
     expected: "the host:port of a SOCKS5 proxy without a login, such as `localhost:1080`",
 };
+
 const MILLIS_OR_NEVER: Custom<Duration> = Custom {
     config_type: ConfigType::Long,
     parse: |text| if text == "-1" { Some(Duration::MAX) } else { millis(0..).parse(text) },
@@ -146,6 +158,7 @@ const MILLIS_OR_NEVER: Custom<Duration> = Custom {
     },
     expected: "a whole number of milliseconds, 0 or more",
 };
+
 const RECOVERY_STRATEGY: Choice<bool> =
     one_of(&[("rebootstrap", true), ("none", false)]).in_any_case();
 const RECORDING_LEVEL: Choice<bool> =
@@ -182,6 +195,7 @@ pub(crate) fn parse_address_map(list: &str) -> Result<Vec<[(String, u16); 2]>, u
         if map.iter().any(|[known, _]| *known == advertised) {
             return Err(index);
         }
+
         map.push([advertised, parse_address(reachable.trim()).ok_or(index)?]);
     }
     Ok(map)

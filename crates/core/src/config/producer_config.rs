@@ -96,8 +96,8 @@ const KEY_PARTITIONER: Choice<KeyPartitioner> = one_of(&[
     ("fnv1a_random", KeyPartitioner::Fnv1aRandom),
 ])
 .expecting(KEY_PARTITIONER_NAMES);
-const KEY_PARTITIONER_NAMES: &str = "`murmur2_random` (Kafka's), `consistent_random` (librdkafka's), `random`, `consistent`, \
-    `murmur2`, `fnv1a` or `fnv1a_random`";
+const KEY_PARTITIONER_NAMES: &str = "`murmur2_random` (Kafka's), `consistent_random` \
+    (librdkafka's), `random`, `consistent`, `murmur2`, `fnv1a` or `fnv1a_random`";
 
 impl FromStr for KeyPartitioner {
     type Err = &'static str;
@@ -155,11 +155,14 @@ settings! {
     "compression.type" compression: Compression = Compression::None, COMPRESSION;
     /// The level of gzip: 1 to 9, or -1 for level 5. Java's default is level 6, which takes much
     /// more time for slightly smaller batches.
-    "compression.gzip.level" compression_gzip_level: Option<i32> = None, Optional(levels(Compression::Gzip), &["-1"]);
+    "compression.gzip.level" compression_gzip_level: Option<i32> = None,
+        Optional(levels(Compression::Gzip), &["-1"]);
     /// The level of lz4: 1 to 17.
-    "compression.lz4.level" compression_lz4_level: Option<i32> = None, Optional(levels(Compression::Lz4), &[]);
+    "compression.lz4.level" compression_lz4_level: Option<i32> = None,
+        Optional(levels(Compression::Lz4), &[]);
     /// The level of zstd, up to 22. The default level is 3.
-    "compression.zstd.level" compression_zstd_level: Option<i32> = None, Optional(levels(Compression::Zstd), &[]);
+    "compression.zstd.level" compression_zstd_level: Option<i32> = None,
+        Optional(levels(Compression::Zstd), &[]);
     /// How the partition is computed from the key: `murmur2_random` like Kafka, or another
     /// partitioner of librdkafka.
     "partitioner" key_partitioner: KeyPartitioner = KeyPartitioner::Murmur2Random, KEY_PARTITIONER;
@@ -176,10 +179,12 @@ settings! {
     "partitioner.adaptive.partitioning.enable" partitioner_adaptive: bool = true, BOOLEAN;
     /// Records without a key avoid partitions whose broker has accepted no request for this time. 0
     /// disables this.
-    "partitioner.availability.timeout.ms" partitioner_availability_timeout: Duration = Duration::ZERO, millis(0..);
+    "partitioner.availability.timeout.ms"
+        partitioner_availability_timeout: Duration = Duration::ZERO, millis(0..);
     /// The part of buffer.memory for records to unresponsive brokers and to partitions without a
     /// leader. The rest is reserved for the other partitions.
-    "milena.unavailable.partitions.memory.percent" unavailable_partitions_memory_percent: u8 = 50, int(0..=100);
+    "milena.unavailable.partitions.memory.percent"
+        unavailable_partitions_memory_percent: u8 = 50, int(0..=100);
     /// Whether batches in flight are sent to a new leader at once, without waiting for the old one.
     /// Without idempotence, both brokers may write them. With idempotence this is safe and always
     /// done.
@@ -249,6 +254,7 @@ impl ProducerConfig {
         /// One below Java's default. For large batches, level 6 needs 40 to 80 % more time, and
         /// saves 1 to 3 % of the bytes (docs/dev/performance.md).
         const DEFAULT_GZIP_LEVEL: i32 = 5;
+
         match self.compression {
             Compression::None | Compression::Snappy => None,
             Compression::Gzip => self.compression_gzip_level.or(Some(DEFAULT_GZIP_LEVEL)),
@@ -267,12 +273,15 @@ impl ProducerConfig {
             );
             self.idempotence = false;
         }
+
         self.is_max_request_size_set = is_set("max.request.size");
+
         if !is_set("milena.batch.max.bytes")
             && self.batch_max_bytes == Self::default().batch_max_bytes
         {
             self.batch_max_bytes = self.batch_max_bytes.max(self.batch_size);
         }
+
         if !is_set("delivery.timeout.ms")
             && self.delivery_timeout == Self::default().delivery_timeout
         {
@@ -308,6 +317,7 @@ impl ProducerConfig {
     pub fn validate(&self) -> Result<(), ConfigError> {
         let conflict = |text: String| Err(ConfigError::Conflict(text));
         self.client.validate()?;
+
         if self.transactional_id.is_some() && !(self.idempotence && self.acks == Acks::All) {
             return conflict(
                 "`transactional.id` needs `enable.idempotence=true` and `acks=all`".to_owned(),
@@ -318,6 +328,7 @@ impl ProducerConfig {
                 "`transaction.two.phase.commit.enable=true` needs a `transactional.id`".to_owned(),
             );
         }
+
         if self.idempotence && self.acks != Acks::All {
             return conflict(format!(
                 "`enable.idempotence=true` needs `acks=all`, but acks={}: set \
@@ -325,6 +336,9 @@ impl ProducerConfig {
                 self.acks
             ));
         }
+
+        // A broker remembers only the last five batches of a producer in each partition, so it
+        // could not recognise an older duplicate.
         if self.idempotence && self.client.max_in_flight > 5 {
             return conflict(format!(
                 "`enable.idempotence=true` needs `max.in.flight.requests.per.connection` of at \
@@ -335,6 +349,7 @@ impl ProducerConfig {
         if self.idempotence && self.retries == 0 {
             return conflict("`enable.idempotence=true` needs `retries` greater than 0".to_owned());
         }
+
         let needed = self.linger + self.client.request_timeout;
         if self.delivery_timeout < needed {
             return conflict(format!(
@@ -344,6 +359,7 @@ impl ProducerConfig {
                 needed.as_millis()
             ));
         }
+
         if self.partitioner_rack_aware && self.rack.is_empty() {
             return conflict("`partitioner.rack.aware=true` needs `client.rack`".to_owned());
         }
@@ -354,6 +370,7 @@ impl ProducerConfig {
                 self.buffer_memory, self.batch_size
             ));
         }
+
         Ok(())
     }
 }

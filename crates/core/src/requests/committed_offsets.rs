@@ -75,6 +75,7 @@ impl TopicIds {
             }
             all.ids.insert(Arc::clone(name), id);
         }
+
         all.names.extend(all.ids.iter().map(|(name, id)| (*id, Arc::clone(name))));
         all
     }
@@ -85,10 +86,16 @@ impl TopicIds {
         topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>,
     ) -> BTreeSet<Arc<str>> {
         let mut ids = BTreeMap::new();
-        let known = topics.filter(|(_, id)| !id.is_zero());
-        let differing =
-            known.filter(|(name, id)| ids.insert(*name, *id).is_some_and(|other| other != *id));
-        differing.map(|(name, _)| Arc::clone(name)).collect()
+        let mut ambiguous = BTreeSet::new();
+
+        for (name, id) in topics.filter(|(_, id)| !id.is_zero()) {
+            if let Some(other) = ids.insert(name, id)
+                && other != id
+            {
+                ambiguous.insert(Arc::clone(name));
+            }
+        }
+        ambiguous
     }
 
     fn id(&self, name: &str) -> Uuid {
@@ -125,6 +132,7 @@ pub(crate) fn commit_request<'a>(
         name,
         partitions,
     });
+
     Versioned::new(OffsetCommitRequest { topics: topics.collect(), ..request })
         .at_most(topic_ids.last_version())
 }
@@ -160,19 +168,20 @@ impl FetchOffsets {
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
         topic_ids: &TopicIds,
     ) -> Self {
-        let topics = by_topic(partitions.into_iter().map(|at| (at, at.partition))).map(
-            |(name, partition_indexes)| OffsetFetchRequestTopics {
-                topic_id: topic_ids.id(&name),
-                name,
-                partition_indexes,
-            },
-        );
+        let entries = partitions.into_iter().map(|at| (at, at.partition));
+        let topics = by_topic(entries).map(|(name, partition_indexes)| OffsetFetchRequestTopics {
+            topic_id: topic_ids.id(&name),
+            name,
+            partition_indexes,
+        });
+
         let group = OffsetFetchRequestGroup {
             group_id: group_id.to_owned(),
             member_id: member.map(|(id, _)| id.to_owned()),
             member_epoch: member.map_or(-1, |(_, epoch)| epoch),
             topics: Some(topics.collect()),
         };
+
         let all = OffsetFetchRequest::VERSIONS;
         let versions = VersionRange::new(all.min, all.max.min(topic_ids.last_version()));
         Self { groups: vec![group], requires_stable: true, versions }
@@ -219,6 +228,7 @@ impl OutboundRequest for FetchOffsets {
             require_stable,
             ..Default::default()
         };
+
         if version < FETCH_WITH_GROUPS
             && let Some(group) = request.groups.pop()
         {
@@ -228,6 +238,7 @@ impl OutboundRequest for FetchOffsets {
             request.group_id = group.group_id;
             request.topics = group.topics.map(|topics| topics.into_iter().map(topic).collect());
         }
+
         encode_request(&request, version, correlation_id, Some(client_id))
     }
 }
@@ -246,10 +257,9 @@ macro_rules! offsets_of_topic {
             let metadata = entry.metadata.unwrap_or_default();
             let found =
                 (offset >= 0).then_some(OffsetAndMetadata { offset, leader_epoch, metadata });
-            (
-                entry.partition_index,
-                if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) },
-            )
+
+            let result = if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) };
+            (entry.partition_index, result)
         })
     };
 }
@@ -265,6 +275,7 @@ pub(crate) fn committed_offsets(
     if !response.error_code.is_ok() {
         return Err(response.error_code);
     }
+
     let mut offsets = FetchedOffsets::new();
     for topic in response.topics {
         offsets.extend(offsets_of_topic!(topic.name, topic.partitions));
@@ -286,6 +297,7 @@ pub(crate) fn offsets_of_group(
     if !group.error_code.is_ok() {
         return Err(group.error_code);
     }
+
     let mut offsets = FetchedOffsets::new();
     for topic in group.topics {
         offsets.extend(offsets_of_topic!(

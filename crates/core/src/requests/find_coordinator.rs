@@ -77,7 +77,8 @@ impl OutboundRequest for FindCoordinators {
     }
 
     fn versions(&self) -> VersionRange {
-        let min = match (self.0, self.1.len()) {
+        let Self(coordinator_type, ids) = self;
+        let min = match (coordinator_type, ids.len()) {
             // Version 0 supports only groups.
             (CoordinatorType::Group, 1) => 0,
             (_, 1) => 1,
@@ -92,15 +93,14 @@ impl OutboundRequest for FindCoordinators {
         correlation_id: i32,
         client_id: &str,
     ) -> Result<Frame, EncodeError> {
-        let key_type = self.0 as i8;
+        let Self(coordinator_type, ids) = self;
+        let key_type = *coordinator_type as i8;
+
         let request = if version >= FIND_WITH_KEYS {
-            FindCoordinatorRequest {
-                key_type,
-                coordinator_keys: self.1.clone(),
-                ..Default::default()
-            }
+            FindCoordinatorRequest { key_type, coordinator_keys: ids.clone(), ..Default::default() }
         } else {
-            FindCoordinatorRequest { key_type, key: self.1.concat(), ..Default::default() }
+            // `versions` allows these versions only for a single id.
+            FindCoordinatorRequest { key_type, key: ids.concat(), ..Default::default() }
         };
         encode_request(&request, version, correlation_id, Some(client_id))
     }

@@ -9,6 +9,12 @@ use super::{by_topic, of_topic};
 use crate::cluster::TopicPartition;
 use crate::network::Versioned;
 
+// The special timestamps that only newer brokers know. Kafka: `ListOffsetsRequest`.
+const MAX_TIMESTAMP: i64 = -3;
+const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
+const LATEST_TIERED_TIMESTAMP: i64 = -5;
+const EARLIEST_PENDING_UPLOAD_TIMESTAMP: i64 = -6;
+
 /// An offset that a partition's leader has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -34,21 +40,22 @@ pub(crate) fn list_offsets_request<'a>(
     let entries = partitions.map(|(at, leader_epoch, timestamp)| {
         min_timestamp = timestamp.min(min_timestamp);
         let current_leader_epoch = leader_epoch.unwrap_or(-1);
-        (
-            at,
-            ListOffsetsPartition { partition_index: at.partition, current_leader_epoch, timestamp },
-        )
+        let entry =
+            ListOffsetsPartition { partition_index: at.partition, current_leader_epoch, timestamp };
+        (at, entry)
     });
     let topics =
         by_topic(entries).map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect();
+
     // An older broker would mistake a special timestamp value for a real time.
     let first_version = match min_timestamp {
-        -3 => 7,
-        -4 => 8,
-        -5 => 9,
-        -6 => 11,
+        MAX_TIMESTAMP => 7,
+        EARLIEST_LOCAL_TIMESTAMP => 8,
+        LATEST_TIERED_TIMESTAMP => 9,
+        EARLIEST_PENDING_UPLOAD_TIMESTAMP => 11,
         _ => 0,
     };
+
     let isolation_level = is_read_committed.into();
     Versioned::new(ListOffsetsRequest { replica_id: -1, isolation_level, topics, timeout_ms })
         .at_least(first_version)
@@ -67,10 +74,9 @@ pub(crate) fn listed_offsets(
                 leader_epoch,
             };
             let found = (entry.offset >= 0).then_some(found);
-            (
-                entry.partition_index,
-                if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) },
-            )
+
+            let result = if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) };
+            (entry.partition_index, result)
         })
     })
 }
