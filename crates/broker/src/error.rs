@@ -21,11 +21,17 @@ pub enum BrokerError {
         holder: String,
     },
     /// The path of the data directory is a file.
-    #[error("{} is not a directory: use a directory, or a path where one can be created", .0.display())]
+    #[error(
+        "{} is not a directory: use a directory, or a path where one can be created",
+        .0.display()
+    )]
     NotADirectory(PathBuf),
     /// The data directory has this file of another program, or is a log directory of Apache Kafka.
     /// Nothing was changed.
-    #[error("{} belongs to another program, and the broker would change it: use a new data directory", .0.display())]
+    #[error(
+        "{} belongs to another program, and the broker would change it: use a new data directory",
+        .0.display()
+    )]
     ForeignFile(PathBuf),
     /// The configuration is invalid.
     #[error("invalid configuration: {0}")]

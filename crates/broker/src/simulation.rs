@@ -1,5 +1,5 @@
-//! [`SimulatedBroker`]: a broker without sockets. The simulation passes connections to it and controls its membership; everything else is the
-//! production code. Not part of the stable API.
+//! [`SimulatedBroker`]: a broker without sockets. The simulation passes connections to it and
+//! controls its membership; everything else is the production code. Not part of the stable API.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -95,8 +95,9 @@ impl SimulatedRegistry {
                 .remove_dir_all(&self.dir)
                 .map_err(|error| BrokerError::Log(error.to_string()))?;
         }
-        self.current
-            .store(Self::open(&self.fs, &self.dir, self.session_timeout)?.current.into_inner());
+
+        let reopened = Self::open(&self.fs, &self.dir, self.session_timeout)?;
+        self.current.store(reopened.current.into_inner());
         Ok(())
     }
 
@@ -150,6 +151,7 @@ impl SimulatedBroker {
     pub fn start(config: BrokerConfig, registry: &SimulatedRegistry) -> Result<Self, BrokerError> {
         let _running = CurrentBroker::new(config.node_id);
         config.validate()?;
+
         let gate = TaskGate::new(Handle::current()).for_simulated_broker(config.node_id);
         let faults = BrokerFaults::none(config.node_id);
         let data_dir = DataDir::lock(&config.files(), &config.data_dir)?;
@@ -169,13 +171,22 @@ impl SimulatedBroker {
             connector,
         )?;
         let broker = Arc::new(broker);
+
         let apis = Arc::new(KafkaApis::new(broker.clone()));
         let listen = |listener: &crate::configs::ListenerConfig| {
-            let purpose = (&*listener.name, broker.config.is_for_clients(&listener.name));
-            SimulatedListener::new(purpose, &broker.config.socket, &broker.configs, &broker.gate)
+            let name = &listener.name;
+            let is_for_clients = broker.config.is_for_clients(name);
+            SimulatedListener::new(
+                name,
+                is_for_clients,
+                &broker.config.socket,
+                &broker.configs,
+                &broker.gate,
+            )
         };
         let entry =
             RequestEntry { apis, listeners: broker.config.listeners.iter().map(listen).collect() };
+
         let background = Background::start(&broker);
         Ok(Self { background, session: RegistrySession { broker, info }, entry })
     }
@@ -270,12 +281,16 @@ impl SimulatedBroker {
             broker.replica_manager.complete_waiting_requests();
             broker.groups.runtime().stop();
             broker.transactions.runtime().stop();
+
+            // `count` visits every listener, whereas `all` would stop at the first that has
+            // connections.
             let drained = async {
                 while listeners.iter().filter(|listener| !listener.stop()).count() > 0 {
                     sleep(Duration::from_millis(10)).await;
                 }
             };
             let _in_time = timeout(DRAIN_TIMEOUT, drained).await;
+
             broker.share_coordinator.stop();
             // Ignore the error: the session may have timed out.
             let _left = broker
@@ -314,9 +329,11 @@ impl SimulatedBroker {
         let Ok(partition) = self.session.broker.replica_manager.partition(topic, partition) else {
             return Vec::new();
         };
+
         let reader = partition.reader();
         let mut offset = reader.log_start_offset();
         let end = reader.log_end_offset();
+
         let mut batches = Vec::new();
         while offset < end {
             match reader.read(offset, usize::MAX, end, true) {
@@ -437,6 +454,7 @@ impl RequestHandler for TappedApis {
         Box::pin(async move {
             let (frame, tap) = self.tap.pass(frame).await;
             let reply = self.apis.handle(session, frame).await?;
+
             let Some(tap) = tap else { return Ok(reply) };
             Ok(match reply {
                 Reply::Now(frame) => Reply::Now(frame.inspect(tap)),

@@ -12,6 +12,7 @@ pub(super) fn check_authorizer(context: &RequestContext) -> Result<(), Controlle
     if context.broker.config.authorizer.enabled {
         return Ok(());
     }
+
     let message = format!(
         "No Authorizer is configured on the broker: set \
          authorizer.class.name={STANDARD_AUTHORIZER}."
@@ -24,6 +25,7 @@ pub(super) fn parse_filter(
     filter: DeleteAclsFilter,
 ) -> Result<AclFilter, ControllerError> {
     check_authorizer(context)?;
+
     let filter = AclFilter {
         resource_type: ResourceType::from_code(filter.resource_type_filter),
         name: filter.resource_name_filter,
@@ -33,6 +35,7 @@ pub(super) fn parse_filter(
         operation: AclOperation::from_code(filter.operation),
         permission: AclPermission::from_code(filter.permission_type),
     };
+
     let field = match filter {
         AclFilter { resource_type: ResourceType::Unknown, .. } => "resource type",
         AclFilter { pattern_type: PatternType::Unknown, .. } => "pattern type",

@@ -39,22 +39,19 @@ async fn add_offsets(
     rights: &Rights,
 ) -> Result<(), ErrorCode> {
     rights.authorize(AclOperation::Read, Resource::Group(&request.group_id))?;
+
     let partition = || context.broker.groups.runtime().partition_for(&request.group_id);
     if partition().is_none() {
         auto_create::create(&context.broker, vec![OFFSETS_TOPIC.to_owned()]).await;
     }
     let partition = partition().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+
     let add = AddPartitions {
         sender: ProducerInstance::new(request.producer_id, request.producer_epoch),
         partitions: [TopicPartition::new(OFFSETS_TOPIC, partition)].into(),
         mode: AddPartitionsMode::ByProducer,
     };
-    context
-        .broker
-        .transactions
-        .add_partitions(&request.transactional_id, add)
-        .await
-        .receive()
-        .await
-        .map(drop)
+    let transactions = &context.broker.transactions;
+    let pending = transactions.add_partitions(&request.transactional_id, add).await;
+    pending.receive().await.map(drop)
 }

@@ -24,6 +24,7 @@ pub(super) const API: ApiRow =
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
+/// The first version that is meant for brokers.
 const BROKER_VERSION: i16 = 4;
 
 async fn handle(
@@ -46,27 +47,35 @@ async fn handle(
         };
         return response;
     }
+
     if let Err(denied) = rights.authorize(AclOperation::ClusterAction, Resource::Cluster) {
         return error_response(&request, denied.code());
     }
+
     for transaction in request.transactions {
         let mode = if transaction.verify_only {
             AddPartitionsMode::VerifyOnly
         } else {
             AddPartitionsMode::ByLeader
         };
+
         // A leader names only its own partitions, which can include those of __consumer_offsets.
-        let refused = (!context.session.is_broker)
-            .then(|| partition_refusals(context, &transaction, |_| true));
-        let topic_results = match refused.flatten() {
+        let refused = if context.session.is_broker {
+            None
+        } else {
+            partition_refusals(context, &transaction, |_| true)
+        };
+        let topic_results = match refused {
             Some(refusals) => refusals,
             None => add_partitions(context, &transaction, mode).await,
         };
+
         response.results_by_transaction.push(AddPartitionsToTxnResult {
             transactional_id: transaction.transactional_id,
             topic_results,
         });
     }
+
     response
 }
 
@@ -81,6 +90,7 @@ fn refusals(
     {
         return Some(results(&transaction.topics, |_, _| denied.code()));
     }
+
     partition_refusals(context, transaction, |topic| {
         !is_internal_topic(topic)
             && rights.authorize(AclOperation::Write, Resource::Topic(topic)).is_ok()
@@ -103,10 +113,11 @@ fn partition_refusals(
             ErrorCode::OPERATION_NOT_ATTEMPTED
         }
     });
+
     let mut partitions = topics.iter().flat_map(|topic| &topic.results_by_partition);
-    partitions
-        .any(|result| result.partition_error_code != ErrorCode::OPERATION_NOT_ATTEMPTED)
-        .then_some(topics)
+    let has_refusal =
+        partitions.any(|result| result.partition_error_code != ErrorCode::OPERATION_NOT_ATTEMPTED);
+    has_refusal.then_some(topics)
 }
 
 async fn add_partitions(
@@ -121,13 +132,11 @@ async fn add_partitions(
             topic.partitions.iter().map(|number| TopicPartition::new(&topic.name, *number)),
         );
     }
-    let response = context
-        .broker
-        .transactions
-        .add_partitions(&transaction.transactional_id, add)
-        .await
-        .receive()
-        .await;
+
+    let transactions = &context.broker.transactions;
+    let pending = transactions.add_partitions(&transaction.transactional_id, add).await;
+    let response = pending.receive().await;
+
     results(&transaction.topics, |topic, partition| match &response {
         Ok(missing) if missing.contains(&TopicPartition::new(topic, partition)) => {
             ErrorCode::TRANSACTION_ABORTABLE

@@ -29,15 +29,18 @@ async fn handle(
         if repeated_entities.contains(&entity) {
             return Err("The request names the entity more than once.".to_owned());
         }
+
         entry.ops.iter().filter(|op| !op.remove).try_for_each(|op| check_op(op, &entity))?;
         match repeated(entry.ops.iter().map(|op| &op.key)).first() {
             Some(key) => Err(format!("Duplicate quota key {key}.")),
             None => Ok((SettingResource::Quota(entity), entry.ops.clone())),
         }
     };
+
     let invalid = |message| ControllerError { code: ErrorCode::INVALID_REQUEST, message };
     let mut results: Vec<_> =
         request.entries.iter().zip(&entities).map(|entry| check(entry).map_err(invalid)).collect();
+
     if !request.validate_only {
         let saved = context.save_valid(results, |settings, (resource, ops)| {
             for op in ops {
@@ -46,6 +49,7 @@ async fn handle(
         });
         results = saved.await;
     }
+
     let mut response = error_response(&request, ErrorCode::NONE);
     for (entry, result) in response.entries.iter_mut().zip(&results) {
         (entry.error_code, entry.error_message) = error_fields(result);
@@ -63,15 +67,18 @@ fn parse_entity(entry: &EntryData) -> Result<ClientQuotaEntity, String> {
             "The entity or one of its names is empty: use a null name for the default.".to_owned()
         );
     }
+
     if let Some(Some(name)) = entity.get_mut(&QuotaEntityType::Ip) {
         let address: IpAddr =
             name.parse().map_err(|_| format!("`{name:.200}` is not an IP address."))?;
         *name = address.to_canonical().to_string();
     }
+
     Ok(entity)
 }
 
 fn check_op(OpData { key, value, .. }: &OpData, entity: &ClientQuotaEntity) -> Result<(), String> {
+    // An IP address has only the quota for new connections, and no other entity has that quota.
     let is_ip = entity.contains_key(&QuotaEntityType::Ip);
     let known = QuotaType::ALL
         .into_iter()
@@ -83,12 +90,14 @@ fn check_op(OpData { key, value, .. }: &OpData, entity: &ClientQuotaEntity) -> R
             known.join(", ")
         ));
     };
+
     let allows_fraction = matches!(quota, QuotaType::Request | QuotaType::ControllerMutation);
     let max = if is_ip { i32::MAX.into() } else { i64::MAX };
     let is_whole = value.fract() == 0.0 && *value <= max as f64;
     if value.is_finite() && *value > 0.0 && (allows_fraction || is_whole) {
         return Ok(());
     }
+
     let number = if allows_fraction {
         "a number".to_owned()
     } else {

@@ -28,6 +28,8 @@ async fn handle(
     rights: Rights,
 ) -> AlterConfigsResponse {
     let mut response = error_response(&request, ErrorCode::NONE);
+
+    // Translate the request into an incremental one that also deletes the missing settings.
     let removed = each(&request.resources, |resource| unnamed_settings(context, &rights, resource));
     let resources = request.resources.into_iter().zip(&removed).map(|(resource, removed)| {
         let set = resource.configs.into_iter().map(|config| AlterableConfig {
@@ -51,18 +53,25 @@ async fn handle(
         validate_only: request.validate_only,
     };
     let results = incremental_alter_configs::handle(context, incremental, rights).await.responses;
+
     for ((resource_response, result), removed) in
         response.responses.iter_mut().zip(results).zip(removed)
     {
         if result.error_code.is_ok() && !request.validate_only && !removed.is_empty() {
-            tracing::warn!(resource = ?result.resource_name, ?removed, "AlterConfigs removed the settings that were missing from the request");
+            tracing::warn!(
+                resource = ?result.resource_name,
+                ?removed,
+                "AlterConfigs removed the settings that were missing from the request"
+            );
         }
         resource_response.error_code = result.error_code;
         resource_response.error_message = result.error_message;
     }
+
     response
 }
 
+/// Returns the settings that the resource has, but that the request does not name.
 fn unnamed_settings(
     context: &RequestContext,
     rights: &Rights,
@@ -70,17 +79,16 @@ fn unnamed_settings(
 ) -> Vec<String> {
     let snapshot = context.broker.configs.load();
     let name = resource.resource_name.as_str();
-    let current = match ConfigTarget::authorize(
-        context,
-        rights,
-        AclOperation::AlterConfigs,
-        (resource.resource_type, name),
-    ) {
+    let operation = AclOperation::AlterConfigs;
+    let target =
+        ConfigTarget::authorize(context, rights, operation, (resource.resource_type, name));
+    let current = match target {
         Ok(ConfigTarget::Topic) => snapshot.topic_settings(name),
         Ok(ConfigTarget::Broker(id)) => snapshot.settings.of(&SettingResource::Broker(id)),
         Ok(ConfigTarget::Named(resource)) => snapshot.settings.of(&resource),
         Ok(ConfigTarget::Loggers) | Err(_) => return Vec::new(),
     };
+
     current
         .keys()
         .filter(|name| resource.configs.iter().all(|config| config.name != **name))

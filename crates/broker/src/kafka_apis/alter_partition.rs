@@ -5,7 +5,7 @@
 //! here.
 
 use milena_protocol::messages::alter_partition_request::{
-    PartitionData as Asked, TopicData as AskedTopic,
+    PartitionData as RequestedPartition, TopicData as RequestedTopic,
 };
 use milena_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
@@ -24,12 +24,15 @@ async fn handle(
     let refused = |error_code| AlterPartitionResponse { error_code, ..Default::default() };
     let requested: Vec<(Uuid, Vec<i32>)> = request.topics.iter().map(partition_numbers).collect();
     let changes = request.topics.into_iter().flat_map(changes).collect();
+
     let controller = &context.broker.controller;
     let responses =
         match controller.alter_partition(request.broker_id, request.broker_epoch, changes).await {
             Ok(responses) => responses,
             Err(error) => return refused(error.code),
         };
+
+    // The controller returns one flat list, in the order of the request.
     let mut responses = responses.into_iter();
     let topics = requested.into_iter().map(|(topic_id, partition_numbers)| TopicData {
         topic_id,
@@ -38,16 +41,16 @@ async fn handle(
     AlterPartitionResponse { topics: topics.collect(), ..Default::default() }
 }
 
-fn partition_numbers(topic: &AskedTopic) -> (Uuid, Vec<i32>) {
+fn partition_numbers(topic: &RequestedTopic) -> (Uuid, Vec<i32>) {
     (topic.topic_id, topic.partitions.iter().map(|partition| partition.partition_index).collect())
 }
 
-fn changes(topic: AskedTopic) -> impl Iterator<Item = IsrChange> {
+fn changes(topic: RequestedTopic) -> impl Iterator<Item = IsrChange> {
     let topic_id = topic.topic_id;
-    topic.partitions.into_iter().map(move |requested: Asked| {
+    topic.partitions.into_iter().map(move |requested: RequestedPartition| {
         // Version 2 has no broker epochs.
-        let without = requested.new_isr.into_iter().map(|id| (id, -1));
-        let with = requested
+        let without_epochs = requested.new_isr.into_iter().map(|id| (id, -1));
+        let with_epochs = requested
             .new_isr_with_epochs
             .into_iter()
             .map(|state| (state.broker_id, state.broker_epoch));
@@ -56,7 +59,7 @@ fn changes(topic: AskedTopic) -> impl Iterator<Item = IsrChange> {
             partition: requested.partition_index,
             leader_epoch: requested.leader_epoch,
             partition_epoch: requested.partition_epoch,
-            isr: without.chain(with).collect(),
+            isr: without_epochs.chain(with_epochs).collect(),
         }
     })
 }

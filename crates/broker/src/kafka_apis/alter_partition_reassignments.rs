@@ -29,6 +29,7 @@ async fn handle(
     {
         return response;
     }
+
     let keeps_factor = !request.allow_replication_factor_change;
     let requested: Vec<(String, Vec<i32>)> = request
         .topics
@@ -41,6 +42,7 @@ async fn handle(
         let name = topic.name;
         topic.partitions.into_iter().map(move |p| (name.clone(), p.partition_index, p.replicas))
     });
+
     let outcomes =
         context.broker.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
     let mut outcomes = match outcomes {
@@ -53,6 +55,8 @@ async fn handle(
             };
         }
     };
+
+    // The controller returns one flat list, in the order of the request.
     let responses = requested.into_iter().map(|(name, numbers)| ReassignableTopicResponse {
         name,
         partitions: numbers.into_iter().zip(&mut outcomes).map(to_response).collect(),

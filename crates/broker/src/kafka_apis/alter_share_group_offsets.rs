@@ -37,6 +37,7 @@ async fn alter(
 ) -> Result<Vec<TopicResult>, ErrorCode> {
     let AlterShareGroupOffsetsRequest { group_id, topics } = request;
     check_group(context, &group_id)?;
+
     let ids = each(&topics, |topic| {
         authorized_topic_id(context, rights, AclOperation::Read, &topic.topic_name)
     });
@@ -46,10 +47,12 @@ async fn alter(
         .filter(|(_, id)| id.is_ok())
         .map(|(topic, _)| topic.clone())
         .collect();
+
     let begun = context.broker.groups.submit_to_share_group(&group_id, move |context, id| {
         share_state::begin_alter(context, id, &allowed)
     });
     let change = begun.await.receive().await?;
+
     let results = topics.into_iter().zip(ids).map(|(topic, id)| TopicResult {
         topic_name: topic.topic_name,
         topic_id: id.unwrap_or_default(),
@@ -62,5 +65,7 @@ async fn alter(
         }),
     });
     let results = results.collect();
-    apply_state_change(&context.broker, &group_id, change).await.and(Ok(results))
+
+    apply_state_change(&context.broker, &group_id, change).await?;
+    Ok(results)
 }

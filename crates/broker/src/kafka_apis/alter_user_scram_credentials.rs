@@ -26,40 +26,53 @@ const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 /// logged in.
 const SALT_BYTES: RangeInclusive<usize> = 1..=1_024;
 
-type UserResult<T> = Result<T, (ErrorCode, &'static str)>;
-/// A new credential, or `None` for a deletion.
-type CredentialChange = (Hash, Option<ScramCredential>);
+type UserResult<T> = Result<T, UserError>;
+
+/// Why the change for one user is refused.
+struct UserError {
+    code: ErrorCode,
+    message: &'static str,
+}
+
+struct CredentialChange {
+    hash: Hash,
+    /// The new credential, or `None` for a deletion.
+    credential: Option<ScramCredential>,
+}
 
 async fn handle(
     context: &RequestContext,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let deletions = request
-        .deletions
-        .iter()
-        .map(|deletion| (&deletion.name, hash_of(deletion.mechanism).map(|hash| (hash, None))));
+    let deletions = request.deletions.iter().map(|deletion| {
+        let change =
+            hash_of(deletion.mechanism).map(|hash| CredentialChange { hash, credential: None });
+        (&deletion.name, change)
+    });
     let upsertions =
         request.upsertions.iter().map(|upsertion| (&upsertion.name, to_change(upsertion)));
+
     let mut changes = BTreeMap::new();
     for (user, change) in deletions.chain(upsertions) {
-        let duplicate = Err((
-            ErrorCode::DUPLICATE_RESOURCE,
-            "A user credential cannot be altered twice in the same request.",
-        ));
+        let duplicate = Err(UserError {
+            code: ErrorCode::DUPLICATE_RESOURCE,
+            message: "A user credential cannot be altered twice in the same request.",
+        });
         changes.insert(user.clone(), if changes.contains_key(user) { duplicate } else { change });
     }
+
     let altered = context.broker.controller.alter_settings(move |settings| {
         let result = |(user, change): (String, UserResult<_>)| {
-            let (error_code, message) =
-                change.and_then(|change| apply(settings, &user, change)).err().unzip();
-            AlterUserScramCredentialsResult {
-                user,
-                error_code: error_code.unwrap_or(ErrorCode::NONE),
-                error_message: message.map(str::to_owned),
-            }
+            let applied = change.and_then(|change| apply(settings, &user, change));
+            let (error_code, error_message) = match applied {
+                Ok(()) => (ErrorCode::NONE, None),
+                Err(error) => (error.code, Some(error.message.to_owned())),
+            };
+            AlterUserScramCredentialsResult { user, error_code, error_message }
         };
         changes.into_iter().map(result).collect()
     });
+
     match altered.await {
         Ok(results) => AlterUserScramCredentialsResponse { results, ..Default::default() },
         Err(error) => refuse_all(&request, error.code, Some(&error.message)),
@@ -69,19 +82,21 @@ async fn handle(
 fn hash_of(mechanism: i8) -> UserResult<Hash> {
     let hash =
         MECHANISM_CODES.into_iter().find_map(|(code, hash)| (code == mechanism).then_some(hash));
-    hash.ok_or((
-        ErrorCode::UNSUPPORTED_SASL_MECHANISM,
-        "Unknown SCRAM mechanism: use SCRAM-SHA-256 or SCRAM-SHA-512.",
-    ))
+    hash.ok_or(UserError {
+        code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
+        message: "Unknown SCRAM mechanism: use SCRAM-SHA-256 or SCRAM-SHA-512.",
+    })
+}
+
+fn unacceptable<T>(message: &'static str) -> UserResult<T> {
+    Err(UserError { code: ErrorCode::UNACCEPTABLE_CREDENTIAL, message })
 }
 
 fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChange> {
-    let unacceptable = |message| Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     let hash = hash_of(upsertion.mechanism)?;
-    let Some(iterations) =
-        upsertion.iterations.try_into().ok().filter(|count| ITERATIONS.contains(count))
-    else {
-        return unacceptable("The iterations must be from 4096 to 16384.");
+    let iterations = match u32::try_from(upsertion.iterations) {
+        Ok(count) if ITERATIONS.contains(&count) => count,
+        _ => return unacceptable("The iterations must be from 4096 to 16384."),
     };
     if !SALT_BYTES.contains(&upsertion.salt.len()) {
         return unacceptable("The salt must have 1 to 1024 bytes.");
@@ -90,24 +105,27 @@ fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChang
     if upsertion.salted_password.is_empty() {
         return unacceptable("The salted password must not be empty.");
     }
+
     let keys = ScramKeys::from_salted_password(hash, &upsertion.salted_password);
-    Ok((hash, Some(ScramCredential::new(keys, &upsertion.salt, iterations))))
+    let credential = ScramCredential::new(keys, &upsertion.salt, iterations);
+    Ok(CredentialChange { hash, credential: Some(credential) })
 }
 
 fn apply(
     settings: &mut DynamicSettings,
     user: &str,
-    (hash, credential): CredentialChange,
+    CredentialChange { hash, credential }: CredentialChange,
 ) -> UserResult<()> {
     if user.is_empty() {
-        return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The user name must not be empty."));
+        return unacceptable("The user name must not be empty.");
     }
     if credential.is_none() && settings.credential(user, hash).is_none() {
-        return Err((
-            ErrorCode::RESOURCE_NOT_FOUND,
-            "The user has no credential for this mechanism.",
-        ));
+        return Err(UserError {
+            code: ErrorCode::RESOURCE_NOT_FOUND,
+            message: "The user has no credential for this mechanism.",
+        });
     }
+
     settings.set_credential(user, hash, credential.as_ref());
     Ok(())
 }
@@ -128,6 +146,7 @@ fn refuse_all(
     let mut users: BTreeSet<_> =
         request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
     users.extend(request.upsertions.iter().map(|upsertion| upsertion.name.clone()));
+
     let result = |user| AlterUserScramCredentialsResult {
         user,
         error_code,

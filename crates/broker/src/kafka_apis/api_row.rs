@@ -83,15 +83,21 @@ macro_rules! row {
                 Ok(request) => row!(@authorize $access $run context, request, $error),
                 Err(error) => api_row::reply_now(Err(context.malformed(&error))),
             },
-            error_response: |body, call, code| call.respond(body, |request: &$request| $error(request, code)),
+            error_response: |body, call, code| {
+                call.respond(body, |request: &$request| $error(request, code))
+            },
         }
     }};
+
+    // The value of `ApiRow::is_for_brokers`.
     (@is_for_brokers [brokers]) => {
         true
     };
     (@is_for_brokers $access:tt) => {
         false
     };
+
+    // Checks who may send the request, and then runs `handle`.
     (@authorize [anyone] $run:ident $context:ident, $request:ident, $error:ident) => {
         row!(@$run $context, $request)
     };
@@ -119,6 +125,8 @@ macro_rules! row {
         $(let $rights = rights;)?
         row!(@$run $context, $request $(, $rights)?)
     }};
+
+    // The resource in `[Operation on resource]`.
     (@cluster $request:ident) => {
         $crate::authorizer::Resource::Cluster
     };
@@ -128,14 +136,21 @@ macro_rules! row {
     (@transactional_id $request:ident) => {
         $crate::authorizer::Resource::TransactionalId(&$request.transactional_id)
     };
+
+    // The four ways to run `handle`.
     (@inline $context:ident, $($argument:ident),+) => {
         api_row::reply_now($context.reply(handle(&$context, $($argument),+)))
     };
     (@blocking $context:ident, $($argument:ident),+) => {
-        api_row::reply_blocking($context, Box::new(move |context| context.reply(handle(context, $($argument),+))))
+        api_row::reply_blocking(
+            $context,
+            Box::new(move |context| context.reply(handle(context, $($argument),+))),
+        )
     };
     (@waits $context:ident, $($argument:ident),+) => {
-        Box::pin(async move { $context.reply(handle(&$context, $($argument),+).await).map(Into::into) })
+        Box::pin(async move {
+            $context.reply(handle(&$context, $($argument),+).await).map(Into::into)
+        })
     };
     (@replies $context:ident, $($argument:ident),+) => {
         Box::pin(handle($context, $($argument),+))

@@ -13,7 +13,7 @@ use milena_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 
 use super::{APIS, ApiRow, RequestContext, each, init_producer_id, row};
-use crate::network::{CloseReason, Reply};
+use crate::network::{ClientSoftware, CloseReason, Reply};
 use crate::node::BrokerContext;
 
 pub(super) const API: ApiRow = row!(ApiVersionsRequest, 0..=5, inline, [anyone], error_code);
@@ -28,75 +28,95 @@ const METADATA_VERSION: i16 = 33;
 /// The node id of a client that does not expect a certain broker.
 const ANY_NODE: i32 = -1;
 
+/// The first version with the name and the version of the client's software (KIP-511).
+const SOFTWARE_VERSION: i16 = 3;
+
+/// A feature of the cluster (KIP-584).
+pub(super) struct Feature {
+    pub(super) name: &'static str,
+    pub(super) level: i16,
+}
+
 fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
-    let error = if context.version() >= 3 && !has_valid_software_name(&request) {
+    let names_software = context.version() >= SOFTWARE_VERSION;
+    let error = if names_software && !has_valid_software_name(&request) {
         ErrorCode::INVALID_REQUEST
     } else {
         check_identity(context, &request)
     };
-    if error.is_ok() && context.broker.config.is_for_clients(&context.session.listener) {
+    if !error.is_ok() {
+        return ApiVersionsResponse { error_code: error, ..Default::default() };
+    }
+
+    if context.broker.config.is_for_clients(&context.session.listener) {
         let library =
             format!("{} {}", request.client_software_name, request.client_software_version);
         context.client_activity(library.trim());
     }
-    if !error.is_ok() {
-        return ApiVersionsResponse { error_code: error, ..Default::default() };
-    }
-    if context.version() >= 3 {
+    if names_software {
         let name = request.client_software_name;
         let version = request.client_software_version;
-        context
-            .session
-            .software
-            .get_or_init(|| (format!("{name:.100}"), format!("{version:.100}")));
-    }
-    let config = &context.broker.config;
-    let features = features(&context.broker);
-    let mut api_keys = each(APIS, |row| match row.api {
-        ApiKey::InitProducerId if !config.transactions.two_phase_commit => {
-            listed(row.api, init_producer_id::STABLE_VERSIONS)
-        }
-        _ => listed(row.api, row.versions),
-    });
-    if config.is_for_clients(&context.session.listener) {
-        let mut rows = APIS.iter();
-        api_keys.retain(|_| rows.next().is_some_and(|row| !row.is_for_brokers));
-    }
-    if config.telemetry_receiver.is_none() {
-        // Hide the telemetry APIs if the broker has no receiver for metrics. Otherwise every Java
-        // client would ask for a subscription.
-        api_keys.retain(|api| {
-            ![ApiKey::GetTelemetrySubscriptions as i16, ApiKey::PushTelemetry as i16]
-                .contains(&api.api_key)
+        context.session.software.get_or_init(|| ClientSoftware {
+            name: format!("{name:.100}"),
+            version: format!("{version:.100}"),
         });
     }
+
+    let features = features(&context.broker);
     ApiVersionsResponse {
-        api_keys,
-        supported_features: each(&features, |&(name, level)| SupportedFeatureKey {
-            name: name.to_owned(),
-            min_version: level,
-            max_version: level,
+        api_keys: visible_apis(context),
+        supported_features: each(&features, |feature| SupportedFeatureKey {
+            name: feature.name.to_owned(),
+            min_version: feature.level,
+            max_version: feature.level,
         }),
         finalized_features_epoch: 0,
-        finalized_features: each(&features, |&(name, level)| FinalizedFeatureKey {
-            name: name.to_owned(),
-            min_version_level: level,
-            max_version_level: level,
+        finalized_features: each(&features, |feature| FinalizedFeatureKey {
+            name: feature.name.to_owned(),
+            min_version_level: feature.level,
+            max_version_level: feature.level,
         }),
         ..Default::default()
     }
 }
 
+/// The APIs that the response lists on the listener of this request.
+fn visible_apis(context: &RequestContext) -> Vec<ApiVersion> {
+    let config = &context.broker.config;
+    let hides_broker_apis = config.is_for_clients(&context.session.listener);
+    // Hide the telemetry APIs if the broker has no receiver for metrics. Otherwise every Java
+    // client would ask for a subscription.
+    let hides_telemetry = config.telemetry_receiver.is_none();
+
+    let mut api_keys = Vec::with_capacity(APIS.len());
+    for row in APIS {
+        let is_telemetry =
+            matches!(row.api, ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry);
+        if (row.is_for_brokers && hides_broker_apis) || (is_telemetry && hides_telemetry) {
+            continue;
+        }
+
+        let versions = match row.api {
+            ApiKey::InitProducerId if !config.transactions.two_phase_commit => {
+                init_producer_id::STABLE_VERSIONS
+            }
+            _ => row.versions,
+        };
+        api_keys.push(listed(row.api, versions));
+    }
+    api_keys
+}
+
 /// The enabled features with their levels. Level 1 of group.version is the consumer protocol
 /// (KIP-848).
-pub(super) fn features(broker: &BrokerContext) -> Vec<(&'static str, i16)> {
+pub(super) fn features(broker: &BrokerContext) -> Vec<Feature> {
     let all = [
-        ("group.version", 1),
-        ("metadata.version", METADATA_VERSION),
-        ("share.version", broker.shares.config.version),
-        ("transaction.version", broker.config.transactions.version),
+        Feature { name: "group.version", level: 1 },
+        Feature { name: "metadata.version", level: METADATA_VERSION },
+        Feature { name: "share.version", level: broker.shares.config.version },
+        Feature { name: "transaction.version", level: broker.config.transactions.version },
     ];
-    all.into_iter().filter(|(_, level)| *level > 0).collect()
+    all.into_iter().filter(|feature| feature.level > 0).collect()
 }
 
 /// The response to an unsupported version of ApiVersions itself. It has version 0, which all

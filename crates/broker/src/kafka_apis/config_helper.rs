@@ -57,6 +57,7 @@ impl<'a> ConfigHelper<'a> {
             of_listeners: listener_settings(broker),
             topic_defaults: Vec::new(),
         };
+
         let inherited = LogConfig::ROWS.iter().map(|row| helper.inherit(row.name, row.broker_name));
         let topic_defaults = inherited.chain(own_defaults(SettingScope::Topic)).collect();
         Self { topic_defaults, ..helper }
@@ -77,6 +78,7 @@ impl<'a> ConfigHelper<'a> {
                 DYNAMIC_CLIENT_METRICS,
             );
         };
+
         let names =
             GroupSetting::all().iter().map(|setting| setting.name).chain(BOUNDED_SHARE_SETTINGS);
         let inherited = names.map(|name| Entry {
@@ -110,9 +112,11 @@ impl<'a> ConfigHelper<'a> {
                     .chain(self.broker.config.listed_names()),
             );
         }
+
         names.into_iter().map(|name| self.broker_setting(id, name)).collect()
     }
 
+    /// The broker's setting `of_broker`, under the name that it has for a topic or a group.
     fn inherit(&self, name: &str, of_broker: &str) -> Entry {
         Entry {
             name: name.to_owned(),
@@ -133,16 +137,8 @@ impl<'a> ConfigHelper<'a> {
     }
 
     fn broker_setting(&self, id: Option<i32>, name: &str) -> Entry {
-        let own =
-            DEFAULTS.describe(name).map(|(row, default)| (default.config_type, row.summary()));
-        let (config_type, doc) = own
-            .or_else(|| {
-                SettingScope::Broker
-                    .stored_setting(name)
-                    .filter(|_| !self.of_listeners.contains_key(name))
-                    .map(|stored| (stored.config_type, stored.doc().to_owned()))
-            })
-            .unwrap_or((ConfigType::String, String::new()));
+        let (config_type, doc) = self.type_and_doc(name);
+
         let mode = UpdateMode::of(name);
         let mut entry = Entry {
             read_only: mode == UpdateMode::ReadOnly,
@@ -153,52 +149,56 @@ impl<'a> ConfigHelper<'a> {
             entry.is_sensitive = true;
             entry.config_type = PASSWORD;
         }
+
+        // Add the sources from the lowest precedence to the highest.
         let dynamic = |id| self.snapshot.settings.get(&SettingResource::Broker(id), name);
         if id.is_some() {
             let default = DEFAULTS.get(name);
             let at_start = self.static_value(name);
             set_value(&mut entry, default.as_deref(), DEFAULT);
-            set_value(
-                &mut entry,
-                at_start.as_deref().filter(|_| at_start != default),
-                STATIC_BROKER,
-            );
+            if at_start != default {
+                set_value(&mut entry, at_start.as_deref(), STATIC_BROKER);
+            }
         }
         set_value(&mut entry, dynamic(None), DYNAMIC_DEFAULT_BROKER);
-        set_value(&mut entry, id.and_then(|_| dynamic(id)), DYNAMIC_BROKER);
+        if id.is_some() {
+            set_value(&mut entry, dynamic(id), DYNAMIC_BROKER);
+        }
         entry
+    }
+
+    fn type_and_doc(&self, name: &str) -> (ConfigType, String) {
+        if let Some((row, default)) = DEFAULTS.describe(name) {
+            return (default.config_type, row.summary());
+        }
+
+        match SettingScope::Broker.stored_setting(name) {
+            Some(stored) if !self.of_listeners.contains_key(name) => {
+                (stored.config_type, stored.doc().to_owned())
+            }
+            _ => (ConfigType::String, String::new()),
+        }
     }
 }
 
 fn listener_settings(broker: &BrokerContext) -> SettingValues {
     let config = &broker.config;
+    let listeners =
+        each(&config.listeners, |listener| format!("{}://{}", listener.name, listener.bind));
+    let advertised = each(&broker.info.endpoints, |at| {
+        format!("{}://{}", at.listener, HostPort { host: &at.host, port: at.port })
+    });
+    let protocols = each(&config.listeners, |listener| {
+        format!("{}:{}", listener.name, config.security.protocol(&listener.name).name())
+    });
+    let inter_broker =
+        config.declared_listeners.inter_broker().unwrap_or(config.inter_broker_listener());
+
     let lists = [
-        (
-            "listeners",
-            each(&config.listeners, |listener| format!("{}://{}", listener.name, listener.bind)),
-        ),
-        (
-            "advertised.listeners",
-            each(&broker.info.endpoints, |at| {
-                format!("{}://{}", at.listener, HostPort { host: &at.host, port: at.port })
-            }),
-        ),
-        (
-            "listener.security.protocol.map",
-            each(&config.listeners, |listener| {
-                format!("{}:{}", listener.name, config.security.protocol(&listener.name).name())
-            }),
-        ),
-        (
-            "inter.broker.listener.name",
-            vec![
-                config
-                    .declared_listeners
-                    .inter_broker()
-                    .unwrap_or(config.inter_broker_listener())
-                    .to_owned(),
-            ],
-        ),
+        ("listeners", listeners),
+        ("advertised.listeners", advertised),
+        ("listener.security.protocol.map", protocols),
+        ("inter.broker.listener.name", vec![inter_broker.to_owned()]),
         ("log.dirs", vec![broker.replica_manager.logs().dir().display().to_string()]),
     ];
     lists
@@ -227,6 +227,7 @@ fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
     } else {
         value.to_owned()
     };
+
     entry.value = (!entry.is_sensitive).then_some(value);
     entry.config_source = source;
     entry.synonyms.insert(
@@ -301,6 +302,7 @@ impl ConfigTarget {
             other => return unknown_type(other),
         };
         rights.authorize(operation, protected)?;
+
         let id = context.broker.config.node_id;
         match resource_type {
             TOPIC => Ok(Self::Topic),
@@ -340,6 +342,7 @@ pub(super) fn warn_of_ignored_changes<'a>(
         GROUP => ("group", SettingScope::Group),
         _ => return,
     };
+
     let is_ignored = |name: &&String| {
         scope.stored_setting(name).is_some()
             || (resource_type == BROKER && UpdateMode::of(name) == UpdateMode::Unknown)

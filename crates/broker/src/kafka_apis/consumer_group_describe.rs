@@ -28,25 +28,30 @@ async fn handle(
         };
         responses.push((group_id, response));
     }
+
     let principal = context.session.principal.clone();
     Ok(context.reply_later(async move {
         let mut groups = Vec::with_capacity(responses.len());
         for (group_id, response) in responses {
             let mut group =
                 response.receive().await.unwrap_or_else(|code| failed_group(group_id, code));
-            if topics_of(&group).any(|name| {
+
+            let is_denied = |name: &String| {
                 rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err()
-            }) {
+            };
+            if topics_of(&group).any(is_denied) {
                 group = failed_group(group.group_id, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
                 group.error_message = Some(format!(
                     "{principal} lacks the DESCRIBE permission on a topic of the group."
                 ));
             }
+
             let is_requested = request.include_authorized_operations && group.error_code.is_ok();
             group.authorized_operations =
                 rights.authorized_operations(is_requested, Resource::Group(&group.group_id));
             groups.push(group);
         }
+
         ConsumerGroupDescribeResponse { groups, ..Default::default() }
     }))
 }

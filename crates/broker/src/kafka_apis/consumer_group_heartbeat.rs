@@ -36,17 +36,19 @@ async fn handle(
         };
         return context.reply(response).map(Reply::from);
     }
-    if context.version() < OWN_MEMBER_ID_VERSION
-        && matches!(request.member_epoch, 0 | -2)
-        && request.member_id.is_empty()
-    {
+
+    // A member joins with the epoch 0. A static member leaves temporarily with -2.
+    let lacks_id = matches!(request.member_epoch, 0 | -2) && request.member_id.is_empty();
+    if context.version() < OWN_MEMBER_ID_VERSION && lacks_id {
         request.member_id = random_uuid().to_string();
     }
+
     if let Some(recorder) = context.recorder() {
         let must_leave = request.member_epoch >= 0 && request.instance_id.is_none();
         let timeout = context.broker.config.groups.consumer.session_timeout.value;
         recorder.record_member(&request.group_id, &request.member_id, Some(timeout), must_leave);
     }
+
     let heartbeat = ConsumerHeartbeat {
         request,
         client_id: context.head.client_id.clone().unwrap_or_default(),

@@ -12,12 +12,8 @@ async fn handle(
     context: &RequestContext,
     request: ControlledShutdownRequest,
 ) -> ControlledShutdownResponse {
-    match context
-        .broker
-        .controller
-        .controlled_shutdown(request.broker_id, request.broker_epoch)
-        .await
-    {
+    let controller = &context.broker.controller;
+    match controller.controlled_shutdown(request.broker_id, request.broker_epoch).await {
         Ok(remaining) => ControlledShutdownResponse {
             remaining_partitions: remaining
                 .into_iter()

@@ -21,12 +21,18 @@ async fn handle(context: &RequestContext, request: CreateAclsRequest) -> CreateA
     let acls = each(&request.creations, |creation| {
         check_authorizer(context).and_then(|()| parse(creation))
     });
-    if let Some(acl) =
-        acls.iter().flatten().find(|acl| acl.host != "*" && parse_acl_host(&acl.host).is_none())
-    {
-        tracing::warn!(%acl, "the host of an ACL is not an IP address: the ACL applies to no client");
+
+    let has_useless_host =
+        |acl: &&AclBinding| acl.host != "*" && parse_acl_host(&acl.host).is_none();
+    if let Some(acl) = acls.iter().flatten().find(has_useless_host) {
+        tracing::warn!(
+            %acl,
+            "the host of an ACL is not an IP address: the ACL applies to no client"
+        );
     }
-    let results = each(&context.save_valid(acls, DynamicSettings::add_acl).await, |result| {
+
+    let saved = context.save_valid(acls, DynamicSettings::add_acl).await;
+    let results = each(&saved, |result| {
         let (error_code, error_message) = error_fields(result);
         AclCreationResult { error_code, error_message }
     });
@@ -39,6 +45,7 @@ fn parse(creation: &AclCreation) -> Result<AclBinding, ControllerError> {
     let pattern_type = PatternType::from_code(creation.resource_pattern_type);
     let operation = AclOperation::from_code(creation.operation);
     let permission = AclPermission::from_code(creation.permission_type);
+
     let message = if !ResourceType::VALUES.contains(&resource_type) {
         format!("Invalid resource type {resource_type}.")
     } else if ![PatternType::Literal, PatternType::Prefixed].contains(&pattern_type) {

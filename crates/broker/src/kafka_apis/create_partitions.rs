@@ -27,11 +27,16 @@ async fn handle(
             return Err(repeated_topic(name));
         }
         rights.authorize(AclOperation::Alter, Resource::Topic(name))?;
+
         let current =
             context.broker.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
-        let added = current.and_then(|current| usize::try_from(*count).ok()?.checked_sub(current));
-        context.record_mutations(added.filter(|_| !request.validate_only).unwrap_or(0))
+        let added = match (current, usize::try_from(*count)) {
+            (Some(current), Ok(count)) if !request.validate_only => count.saturating_sub(current),
+            _ => 0,
+        };
+        context.record_mutations(added)
     };
+
     let mut accepted = Vec::new();
     let mut rejected = Vec::new();
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
@@ -40,6 +45,7 @@ async fn handle(
             error => rejected.push(to_response(topic.name, &error)),
         }
     }
+
     let mut results =
         create(context, CreatePartitionsRequest { topics: accepted, ..request }).await;
     results.extend(rejected);
@@ -55,11 +61,13 @@ async fn create(
     {
         return response.results;
     }
+
     let names = each(&request.topics, |topic| topic.name.clone());
     let topics = request.topics.into_iter().map(wanted).collect();
     let wait = timeout(request.timeout_ms);
     let results =
         context.broker.controller.create_partitions(topics, request.validate_only, wait).await;
+
     names.into_iter().zip(&results).map(|(name, result)| to_response(name, result)).collect()
 }
 

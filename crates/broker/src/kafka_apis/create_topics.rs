@@ -29,12 +29,11 @@ async fn handle(
             return Err(repeated_topic(&topic.name));
         }
         rights.authorize_creation(&topic.name)?;
-        context.record_mutations(if request.validate_only {
-            0
-        } else {
-            new_partitions(context, topic)
-        })
+
+        let mutations = if request.validate_only { 0 } else { new_partitions(context, topic) };
+        context.record_mutations(mutations)
     };
+
     let mut accepted = Vec::new();
     let mut rejected = Vec::new();
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
@@ -43,6 +42,7 @@ async fn handle(
             Err(error) => rejected.push(refused(topic.name, error)),
         }
     }
+
     let created = create(context, CreateTopicsRequest { topics: accepted, ..request }).await;
     let visible = created.into_iter().map(|topic| hide_settings(&rights, topic));
     CreateTopicsResponse { topics: visible.chain(rejected).collect(), ..Default::default() }
@@ -57,11 +57,13 @@ async fn create(
     {
         return response.topics;
     }
+
     let names = each(&request.topics, |topic| topic.name.clone());
     let topics = request.topics.into_iter().map(wanted).collect();
     let wait = timeout(request.timeout_ms);
     let results =
         context.broker.controller.create_topics(topics, request.validate_only, wait).await;
+
     let helper = ConfigHelper::new(&context.broker);
     names
         .into_iter()
@@ -77,6 +79,7 @@ fn hide_settings(rights: &Rights, topic: CreatableTopicResult) -> CreatableTopic
     {
         return topic;
     }
+
     CreatableTopicResult {
         name: topic.name,
         topic_id: topic.topic_id,
@@ -86,9 +89,13 @@ fn hide_settings(rights: &Rights, topic: CreatableTopicResult) -> CreatableTopic
     }
 }
 
+/// The number of partitions that count against the client's quota for controller mutations.
 fn new_partitions(context: &RequestContext, topic: &CreatableTopic) -> usize {
+    if context.broker.metadata_cache.load().topic(&topic.name).is_some() {
+        return 0;
+    }
+
     match (topic.assignments.len(), topic.num_partitions) {
-        _ if context.broker.metadata_cache.load().topic(&topic.name).is_some() => 0,
         (0, -1) => context.broker.config.num_partitions as usize,
         (0, count) => count.try_into().unwrap_or(0),
         (assigned, _) => assigned,
@@ -119,6 +126,7 @@ fn to_response(
         Ok(created) => created,
         Err(error) => return refused(name, error),
     };
+
     let configs = helper.topic(&created.configs).into_iter().map(|config| CreatableTopicConfigs {
         name: config.name,
         value: config.value,

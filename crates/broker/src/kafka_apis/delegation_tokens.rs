@@ -24,11 +24,12 @@ pub(super) const DESCRIBE: ApiRow =
     row!(DescribeDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
 
 fn handle<R: Request<Response: TokenResponse>>(context: &RequestContext, _: R) -> R::Response {
-    TokenResponse::refusal(if context.session.principal == Principal::anonymous() {
+    let error_code = if context.session.principal == Principal::anonymous() {
         ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED
     } else {
         ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED
-    })
+    };
+    TokenResponse::refusal(error_code)
 }
 
 trait TokenResponse {

@@ -23,9 +23,11 @@ async fn handle(context: &RequestContext, request: DeleteAclsRequest) -> DeleteA
         let filter = parse_filter(context, filter)?;
         Ok(remaining.extract_if(.., |acl| filter.matches(acl)).cloned().collect::<Vec<_>>())
     });
+
     let deleted = context.save_valid(matching.collect(), |settings, acls| {
         acls.iter().for_each(|acl| settings.remove_acl(acl));
     });
+
     let filter_results = deleted.await.into_iter().map(|result| {
         let (error_code, error_message) = error_fields(&result);
         let matching_acls = result.into_iter().flatten().map(to_response).collect();

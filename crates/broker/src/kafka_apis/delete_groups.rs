@@ -30,6 +30,7 @@ async fn handle(
         };
         responses.push((group_id, response));
     }
+
     let broker = Arc::clone(&context.broker);
     Ok(context.reply_later(async move {
         let mut results = Vec::with_capacity(responses.len());
@@ -41,6 +42,7 @@ async fn handle(
             let error_code = deleted.err().unwrap_or(ErrorCode::NONE);
             results.push(DeletableGroupResult { group_id, error_code, ..Default::default() });
         }
+
         DeleteGroupsResponse { results, ..Default::default() }
     }))
 }

@@ -43,6 +43,7 @@ async fn handle(
     let (mut response, waiting) = blocking(move || delete_here(&broker, request, &rights))
         .await
         .map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
+
     Ok(Reply::Later(Box::pin(async move {
         wait_for_replication(&mut response, waiting, &context.broker, deadline).await;
         context.reply(response).map(Some)
@@ -52,8 +53,8 @@ async fn handle(
 /// A partition that waits for the new log start offset of its followers, with the position of its
 /// result in the response (Kafka: `DelayedDeleteRecords`).
 struct DelayedDeleteRecords {
-    topic: usize,
-    partition_result: usize,
+    topic_position: usize,
+    partition_position: usize,
     partition: Arc<Partition>,
     offset: i64,
 }
@@ -70,6 +71,7 @@ fn delete_here(
         let name = rights
             .authorize(AclOperation::Delete, Resource::Topic(&topic.name))
             .map_err(ErrorCode::from);
+
         let mut partitions = Vec::new();
         for requested in topic.partitions {
             let mut result = DeleteRecordsPartitionResult {
@@ -77,12 +79,12 @@ fn delete_here(
                 low_watermark: INVALID_LOW_WATERMARK,
                 ..Default::default()
             };
-            match name
-                .and_then(|name| delete(broker, name, requested.partition_index, requested.offset))
-            {
+            let deleted = name
+                .and_then(|name| delete(broker, name, requested.partition_index, requested.offset));
+            match deleted {
                 Ok((partition, offset)) => waiting.push(DelayedDeleteRecords {
-                    topic: number,
-                    partition_result: partitions.len(),
+                    topic_position: number,
+                    partition_position: partitions.len(),
                     partition,
                     offset,
                 }),
@@ -92,6 +94,7 @@ fn delete_here(
         }
         topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
     }
+
     let mut response = DeleteRecordsResponse { topics, ..Default::default() };
     if !waiting.is_empty()
         && let Err(error) = broker.replica_manager.logs().checkpoint_log_start_offsets()
@@ -101,6 +104,7 @@ fn delete_here(
             set_result(&mut response, &delayed, Err(ErrorCode::KAFKA_STORAGE_ERROR));
         }
     }
+
     (response, waiting)
 }
 
@@ -133,6 +137,7 @@ async fn wait_for_replication(
         .enumerate()
         .map(|(index, delayed)| delayed.partition.register(&waiter, index))
         .collect();
+
     loop {
         let alive = broker.metadata_cache.snapshot();
         waiting.retain(|delayed| {
@@ -144,12 +149,14 @@ async fn wait_for_replication(
                 }
             }
         });
+
         if waiting.is_empty() {
             return;
         }
-        let over = broker.replica_manager.is_stopping()
+
+        let gives_up = broker.replica_manager.is_stopping()
             || timeout_at(deadline, waiter.wait_for_changes()).await.is_err();
-        if over {
+        if gives_up {
             for delayed in &waiting {
                 set_result(response, delayed, Err(ErrorCode::REQUEST_TIMED_OUT));
             }
@@ -163,11 +170,9 @@ fn set_result(
     delayed: &DelayedDeleteRecords,
     outcome: Result<i64, ErrorCode>,
 ) {
-    let topic = response.topics.get_mut(delayed.topic);
-    let Some(result) = topic.and_then(|topic| topic.partitions.get_mut(delayed.partition_result))
-    else {
-        return;
-    };
+    let Some(topic) = response.topics.get_mut(delayed.topic_position) else { return };
+    let Some(result) = topic.partitions.get_mut(delayed.partition_position) else { return };
+
     match outcome {
         Ok(low_watermark) => result.low_watermark = low_watermark,
         Err(code) => result.error_code = code,

@@ -36,24 +36,27 @@ async fn delete(
     rights: &Rights,
 ) -> Result<Vec<TopicResult>, ErrorCode> {
     check_group(context, &request.group_id)?;
+
     let topics = each(&request.topics, |topic| {
-        (
-            topic.topic_name.clone(),
-            authorized_topic_id(context, rights, AclOperation::Read, &topic.topic_name),
-        )
+        let id = authorized_topic_id(context, rights, AclOperation::Read, &topic.topic_name);
+        (topic.topic_name.clone(), id)
     });
     let allowed =
         topics.iter().filter(|(_, id)| id.is_ok()).map(|(name, _)| name.clone()).collect();
+
     let begun =
         context.broker.groups.submit_to_share_group(&request.group_id, move |context, id| {
             share_state::begin_delete(context, id, Some(&allowed))
         });
     let change = begun.await.receive().await?;
+
     let results = each(&topics, |(name, id)| TopicResult {
         topic_name: name.clone(),
         topic_id: id.unwrap_or_default(),
         error_code: missing_as_error(id.map(|id| change.deleted.contains(&(id, 0)))),
         error_message: None,
     });
-    apply_state_change(&context.broker, &request.group_id, change).await.and(Ok(results))
+
+    apply_state_change(&context.broker, &request.group_id, change).await?;
+    Ok(results)
 }

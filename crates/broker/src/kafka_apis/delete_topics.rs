@@ -19,15 +19,26 @@ use crate::control_plane::controller::{ControllerError, TopicSelector, refuse};
 pub(super) const API: ApiRow = row!(DeleteTopicsRequest, 1..=6, waits, [rights], error_response);
 
 /// A topic as in the request: by name or by id.
-type NamedTopic = (Option<String>, Uuid);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct NamedTopic {
+    name: Option<String>,
+    id: Uuid,
+}
+
+impl NamedTopic {
+    fn by_name(name: String) -> Self {
+        Self { name: Some(name), id: Uuid::ZERO }
+    }
+}
 
 async fn handle(
     context: &RequestContext,
     request: DeleteTopicsRequest,
     rights: Rights,
 ) -> DeleteTopicsResponse {
-    let by_name = request.topic_names.into_iter().map(|name| (Some(name), Uuid::ZERO));
-    let by_either = request.topics.into_iter().map(|topic| (topic.name, topic.topic_id));
+    let by_name = request.topic_names.into_iter().map(NamedTopic::by_name);
+    let by_either =
+        request.topics.into_iter().map(|topic| NamedTopic { name: topic.name, id: topic.topic_id });
     let mut responses = Vec::new();
     let mut wanted = Vec::new();
     for requested in by_name.chain(by_either) {
@@ -37,26 +48,28 @@ async fn handle(
         }
     }
     reject_repeated(context, &mut wanted, &mut responses);
+
     // Kafka's controller looks the topics up before the permissions are checked, so a request with
     // a timeout of 0 fails before it is authorized.
     wanted.retain(|(requested, selector)| {
         let (name, error) = if request.timeout_ms <= 0 {
             (None, refuse(ErrorCode::REQUEST_TIMED_OUT, "The timeout must be more than 0."))
         } else if let Err(error) = admit(context, &rights, selector) {
-            (visible_name(context, &rights, requested.1), Err(error))
+            (visible_name(context, &rights, requested.id), Err(error))
         } else {
             return true;
         };
-        responses.push(to_response((name.or(requested.0.clone()), requested.1), error));
+        let topic = NamedTopic { name: name.or(requested.name.clone()), id: requested.id };
+        responses.push(to_response(topic, error));
         false
     });
+
     let (requested, selectors): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
-    let topics = each(&requested, |(name, topic_id)| DeleteTopicState {
-        name: name.clone(),
-        topic_id: *topic_id,
-    });
+    let topics =
+        each(&requested, |topic| DeleteTopicState { name: topic.name.clone(), topic_id: topic.id });
     let accepted =
         DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: request.timeout_ms };
+
     if let Some(forwarded) = context.forward(&accepted, error_response).await {
         responses.extend(forwarded.responses);
     } else {
@@ -69,6 +82,7 @@ async fn handle(
                 .map(|(requested, result)| to_response(requested, result)),
         );
     }
+
     DeleteTopicsResponse { responses, ..Default::default() }
 }
 
@@ -81,10 +95,11 @@ fn reject_repeated(
 ) {
     let snapshot = context.broker.metadata_cache.snapshot();
     // The request may contain a topic once by name and once by id.
-    let identify = |(name, id): &NamedTopic| match snapshot.topic_by_id(*id) {
-        Some(topic) => (Some(topic.name.to_string()), Uuid::ZERO),
-        None => (name.clone(), *id),
+    let identify = |requested: &NamedTopic| match snapshot.topic_by_id(requested.id) {
+        Some(topic) => NamedTopic::by_name(topic.name.to_string()),
+        None => requested.clone(),
     };
+
     let mut times: BTreeMap<NamedTopic, usize> = BTreeMap::new();
     for (requested, _) in &*wanted {
         *times.entry(identify(requested)).or_default() += 1;
@@ -93,6 +108,7 @@ fn reject_repeated(
     if times.is_empty() {
         return;
     }
+
     let mut rejected = BTreeMap::new();
     wanted.retain(|(requested, _)| {
         let topic = identify(requested);
@@ -102,6 +118,7 @@ fn reject_repeated(
         }
         !is_repeated
     });
+
     let message = "The request names the topic more than once.".to_owned();
     let error = ControllerError { code: ErrorCode::INVALID_REQUEST, message };
     responses
@@ -119,32 +136,30 @@ fn admit(
     let state = context.broker.registry.cluster_state();
     let name = match selector {
         TopicSelector::Name(name) => name,
-        TopicSelector::Id(id) => match state.topic_by_id(*id) {
-            Some((name, _))
-                if rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_ok() =>
-            {
-                name
-            }
-            Some(_) => {
+        TopicSelector::Id(id) => {
+            let Some((name, _)) = state.topic_by_id(*id) else {
+                return refuse(
+                    ErrorCode::UNKNOWN_TOPIC_ID,
+                    "This server does not host this topic ID.",
+                );
+            };
+            if rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err() {
                 return refuse(
                     ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                     "Topic authorization failed.",
                 );
             }
-            None => {
-                return refuse(
-                    ErrorCode::UNKNOWN_TOPIC_ID,
-                    "This server does not host this topic ID.",
-                );
-            }
-        },
+            name
+        }
     };
+
     if !state.topics.contains_key(name) && rights.can_describe_topic(name) {
         return refuse(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             "This server does not host this topic-partition.",
         );
     }
+
     rights.authorize(AclOperation::Delete, Resource::Topic(name))?;
     context.record_mutations(state.topics.get(name).map_or(0, |topic| topic.partitions.len()))
 }
@@ -165,7 +180,8 @@ fn selector(
             "Topic deletion is disabled: set delete.topic.enable=true on the broker.",
         );
     }
-    match requested {
+
+    match (&requested.name, &requested.id) {
         (Some(name), id) if id.is_zero() => Ok(TopicSelector::Name(name.clone())),
         (None, id) if !id.is_zero() => Ok(TopicSelector::Id(*id)),
         (None, _) => {
@@ -178,7 +194,7 @@ fn selector(
 }
 
 fn to_response(
-    (name, id): NamedTopic,
+    NamedTopic { name, id }: NamedTopic,
     result: Result<(String, Uuid), ControllerError>,
 ) -> DeletableTopicResult {
     match result {

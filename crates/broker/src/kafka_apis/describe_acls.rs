@@ -30,6 +30,7 @@ fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAcl
         filter.permission_type,
     ];
     let filter = parse_filter(context, filter);
+
     let configs = context.broker.configs.load();
     let mut acls = configs.acls.all();
     acls.retain(|acl| filter.as_ref().is_ok_and(|filter| filter.matches(acl)));
@@ -44,6 +45,7 @@ fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAcl
             permission_type: acl.permission.code(),
         }),
     });
+
     let (error_code, error_message) = if codes.contains(&0) {
         error_fields(&filter)
     } else {

@@ -40,6 +40,7 @@ fn describe(
         request.components.iter().map(|part| (part.entity_type.as_str(), part)),
     )
     .or_else(|message| refuse(ErrorCode::INVALID_REQUEST, message))?;
+
     let matches = |entity: &ClientQuotaEntity| {
         let has_parts = filter.iter().all(|(entity_type, part)| {
             entity
@@ -48,6 +49,7 @@ fn describe(
         });
         has_parts && (!request.strict || entity.len() == filter.len())
     };
+
     let configs = context.broker.configs.load();
     let entries = configs.settings.iter().filter_map(|(resource, values)| match resource {
         SettingResource::Quota(entity) if matches(entity) => Some(to_response(entity, values)),
@@ -61,12 +63,14 @@ fn check_component(part: &ComponentData) -> Result<(), ControllerError> {
     {
         // Kafka answers an unknown, non-empty entity type with UNSUPPORTED_VERSION, on the
         // assumption that a later version may know it.
-        let is_empty = part.entity_type.is_empty();
-        return refuse(
-            if is_empty { ErrorCode::INVALID_REQUEST } else { ErrorCode::UNSUPPORTED_VERSION },
-            message,
-        );
+        let code = if part.entity_type.is_empty() {
+            ErrorCode::INVALID_REQUEST
+        } else {
+            ErrorCode::UNSUPPORTED_VERSION
+        };
+        return refuse(code, message);
     }
+
     match (part.match_type, &part.r#match) {
         (EXACT_NAME, Some(_)) | (DEFAULT_NAME | ANY_NAME, None) => Ok(()),
         _ => refuse(

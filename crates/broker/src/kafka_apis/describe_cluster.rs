@@ -39,6 +39,7 @@ fn handle(
             ..Default::default()
         };
     }
+
     let registry = &context.broker.registry;
     let is_fenced = |id: i32| snapshot.broker(id).is_none();
     let fenced: Vec<_> = registry
@@ -47,6 +48,7 @@ fn handle(
         .filter(|id| request.include_fenced_brokers && is_fenced(*id))
         .filter_map(|id| registry.last_endpoints(id))
         .collect();
+
     let brokers = snapshot.brokers().chain(&fenced).filter_map(|broker| {
         let endpoint = broker.endpoint(&context.session.listener)?;
         Some(DescribeClusterBroker {
@@ -57,6 +59,7 @@ fn handle(
             is_fenced: is_fenced(broker.id),
         })
     });
+
     DescribeClusterResponse {
         cluster_id,
         controller_id: snapshot.controller_id().unwrap_or(NO_LEADER),

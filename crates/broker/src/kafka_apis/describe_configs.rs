@@ -22,19 +22,19 @@ fn handle(
     rights: Rights,
 ) -> DescribeConfigsResponse {
     let helper = ConfigHelper::new(&context.broker);
+    // One resource of an unknown type fails all resources of the request.
     let unknown = request
         .resources
         .iter()
         .map(|resource| resource.resource_type)
         .find(|code| !RESOURCE_TYPES.contains(code));
     let entries_of = |resource_type, name: &str| {
-        unknown.map_or(Ok(()), unknown_type)?;
-        match ConfigTarget::authorize(
-            context,
-            &rights,
-            AclOperation::DescribeConfigs,
-            (resource_type, name),
-        )? {
+        if let Some(code) = unknown {
+            return unknown_type(code);
+        }
+
+        let operation = AclOperation::DescribeConfigs;
+        match ConfigTarget::authorize(context, &rights, operation, (resource_type, name))? {
             ConfigTarget::Topic => check_topic(&helper, name)
                 .map(|()| helper.topic(helper.snapshot.topic_settings(name))),
             ConfigTarget::Broker(id) => Ok(helper.broker(id)),
@@ -42,22 +42,27 @@ fn handle(
             ConfigTarget::Named(resource) => Ok(helper.named(&resource)),
         }
     };
-    let describe = |DescribeConfigsResource {
-                        resource_type,
-                        resource_name,
-                        configuration_keys,
-                    }| {
+
+    let describe = |resource: DescribeConfigsResource| {
+        let DescribeConfigsResource { resource_type, resource_name, configuration_keys } = resource;
         let described = entries_of(resource_type, &resource_name);
         let (error_code, error_message) = error_fields(&described);
+
         let mut configs = described.unwrap_or_default();
         let keys = configuration_keys.unwrap_or_default();
         configs.retain(|entry| keys.is_empty() || keys.contains(&entry.name));
         for entry in &mut configs {
-            entry.synonyms.retain(|_| request.include_synonyms);
-            entry.documentation.take_if(|_| !request.include_documentation);
+            if !request.include_synonyms {
+                entry.synonyms.clear();
+            }
+            if !request.include_documentation {
+                entry.documentation = None;
+            }
         }
+
         DescribeConfigsResult { error_code, error_message, resource_type, resource_name, configs }
     };
+
     let requested = |resource: &DescribeConfigsResource| {
         (
             resource.resource_type,
@@ -74,6 +79,7 @@ fn handle(
 fn check_topic(helper: &ConfigHelper<'_>, name: &str) -> Result<(), ControllerError> {
     validate_topic_name(name)
         .or_else(|message| refuse(ErrorCode::INVALID_TOPIC_EXCEPTION, message))?;
+
     match helper.snapshot.cluster.topics.get(name) {
         Some(_) => Ok(()),
         None => refuse(

@@ -34,6 +34,7 @@ async fn handle(
         };
         responses.push((group_id, response));
     }
+
     Ok(context.reply_later(async move {
         let mut groups = Vec::with_capacity(responses.len());
         for (group_id, response) in responses {
@@ -44,6 +45,7 @@ async fn handle(
                 rights.authorized_operations(is_requested, Resource::Group(&described.group_id));
             groups.push(DescribedGroup { authorized_operations, ..described });
         }
+
         DescribeGroupsResponse { groups, ..Default::default() }
     }))
 }

@@ -15,7 +15,7 @@ use milena_protocol::messages::{
 };
 
 use super::{ApiRow, RequestContext, row};
-use crate::os::volume_bytes;
+use crate::os::{VolumeBytes, volume_bytes};
 
 pub(super) const API: ApiRow =
     row!(DescribeLogDirsRequest, 1..=5, blocking, [Describe on cluster], error_code);
@@ -25,18 +25,19 @@ const UNKNOWN_VOLUME_BYTES: i64 = -1;
 
 fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let replicas = &context.broker.replica_manager;
-    let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     let offline = replicas.is_offline();
     let requested: Option<BTreeSet<(&str, i32)>> =
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
+
+    let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for log in replicas.logs().logs().into_iter().filter(|_| !offline) {
         let name = log.topic_partition();
-        if requested
-            .as_ref()
-            .is_some_and(|requested| !requested.contains(&(&*name.topic, name.partition)))
+        if let Some(requested) = &requested
+            && !requested.contains(&(&*name.topic, name.partition))
         {
             continue;
         }
+
         let reader = log.reader();
         let partition = replicas.partition(&name.topic, name.partition);
         let high_watermark = partition.map_or(0, |partition| partition.high_watermark());
@@ -50,16 +51,18 @@ fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Describe
     }
     let topics =
         topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
+
     let is_on_disk = context.broker.config.file_system.uses_descriptors() && !offline;
-    let volume = is_on_disk.then(|| volume_bytes(replicas.logs().dir())).flatten();
-    let (total_bytes, usable_bytes) =
-        volume.unwrap_or((UNKNOWN_VOLUME_BYTES, UNKNOWN_VOLUME_BYTES));
+    let volume = if is_on_disk { volume_bytes(replicas.logs().dir()) } else { None };
+    let volume =
+        volume.unwrap_or(VolumeBytes { total: UNKNOWN_VOLUME_BYTES, usable: UNKNOWN_VOLUME_BYTES });
+
     let dir = DescribeLogDirsResult {
         error_code: if offline { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
         log_dir: replicas.logs().dir().display().to_string(),
         topics: topics.collect(),
-        total_bytes,
-        usable_bytes,
+        total_bytes: volume.total,
+        usable_bytes: volume.usable,
         is_cordoned: false,
     };
     DescribeLogDirsResponse { results: vec![dir], ..Default::default() }

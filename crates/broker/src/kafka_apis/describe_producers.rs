@@ -34,9 +34,9 @@ fn handle(
 
     response(&request, |topic, number| {
         validate_topic_name(topic).map_err(|_| ErrorCode::INVALID_TOPIC_EXCEPTION)?;
-        let partition = context
-            .broker
-            .partition(rights.authorize(AclOperation::Read, Resource::Topic(topic))?, number)?;
+        let topic = rights.authorize(AclOperation::Read, Resource::Topic(topic))?;
+        let partition = context.broker.partition(topic, number)?;
+
         let log = partition.log().log().lock();
         let producers =
             log.producer_state().producers().map(|(producer_id, entry)| ProducerState {

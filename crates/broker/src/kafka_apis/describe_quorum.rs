@@ -41,6 +41,7 @@ fn describe(broker: &BrokerContext) -> PartitionData {
             ..Default::default()
         };
     };
+
     let high_watermark = broker.configs.load().version.cast_signed();
     let now_ms = broker.clock.now_ms();
     let state = broker.registry.cluster_state();
@@ -58,6 +59,7 @@ fn describe(broker: &BrokerContext) -> PartitionData {
             last_caught_up_timestamp: at,
         }
     });
+
     PartitionData {
         leader_id: controller.id,
         leader_epoch: controller.epoch,

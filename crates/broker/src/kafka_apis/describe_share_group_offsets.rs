@@ -50,11 +50,14 @@ async fn describe(
     let group_id = &group.group_id;
     broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(group_id))?;
+
     let response = broker.groups.submit_to_share_group(group_id, |context, id| {
         Ok(share_state::initialized_partitions(context, id))
     });
     let mut initialized = response.await.receive().await?;
     initialized.retain(|name, _| rights.can_describe_topic(name));
+
+    // A request without a list of topics asks for all partitions that have state.
     let mut wanted = if group.topics.is_none() { initialized.clone() } else { BTreeMap::new() };
     for topic in group.topics.iter().flatten() {
         wanted
@@ -62,15 +65,18 @@ async fn describe(
             .or_default()
             .extend(topic.partitions.iter().copied());
     }
+
     let mut topics = Vec::new();
     let mut with_state = BTreeSet::new();
     for (topic_name, numbers) in wanted {
         let found = authorized_topic_id(context, rights, AclOperation::Describe, &topic_name);
         let topic_id = found.unwrap_or_default();
         let error_code = found.err().unwrap_or(ErrorCode::NONE);
+
         let known =
             initialized.get(&topic_name).into_iter().flat_map(|known| known.intersection(&numbers));
         with_state.extend(known.map(|number| (topic_id, *number)));
+
         let unknown = PartitionResult {
             start_offset: NO_START_OFFSET,
             leader_epoch: -1,
@@ -82,6 +88,7 @@ async fn describe(
             .map(|partition_index| PartitionResult { partition_index, ..unknown.clone() });
         topics.push(TopicResult { topic_name, topic_id, partitions: partitions.collect() });
     }
+
     let mut described = describe_offsets(broker, group_id, &with_state).await?;
     for topic in &mut topics {
         for partition in &mut topic.partitions {
@@ -90,6 +97,7 @@ async fn describe(
             }
         }
     }
+
     Ok(topics)
 }
 

@@ -36,11 +36,12 @@ fn handle(
         request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) =
         request.cursor.as_ref().map_or(("", 0), |at| (at.topic_name.as_str(), at.partition_index));
-    if first_partition < 0
-        || (request.cursor.is_some() && !names.is_empty() && !names.contains(first_topic))
-    {
+    let cursor_is_outside_request =
+        request.cursor.is_some() && !names.is_empty() && !names.contains(first_topic);
+    if first_partition < 0 || cursor_is_outside_request {
         return error_response(&request, ErrorCode::INVALID_REQUEST);
     }
+
     if names.is_empty() {
         names.extend(
             snapshot
@@ -49,6 +50,7 @@ fn handle(
                 .filter(|name| rights.can_describe_topic(name)),
         );
     }
+
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
     let mut room = limit.min(context.broker.config.max_request_partition_size_limit).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -56,16 +58,16 @@ fn handle(
         let topic = match find(&snapshot, &rights, name) {
             Ok(topic) => topic,
             Err(code) => {
-                let topic_authorized_operations = rights.authorized_operations(
-                    code != ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-                    Resource::Topic(name),
-                );
+                let may_describe = code != ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+                let topic_authorized_operations =
+                    rights.authorized_operations(may_describe, Resource::Topic(name));
                 response
                     .topics
                     .push(DescribedTopic { topic_authorized_operations, ..failed(name, code) });
                 continue;
             }
         };
+
         let mut rest = topic
             .partitions()
             .iter()
@@ -74,12 +76,8 @@ fn handle(
             let page = rest.by_ref().take(room);
             let partitions: Vec<_> = page
                 .map(|partition| {
-                    describe(
-                        &snapshot,
-                        &context.session.listener,
-                        partition,
-                        saved.partition(name, partition.partition),
-                    )
+                    let saved = saved.partition(name, partition.partition);
+                    describe(&snapshot, &context.session.listener, partition, saved)
                 })
                 .collect();
             room -= partitions.len();
@@ -93,12 +91,14 @@ fn handle(
                     .authorized_operations(true, Resource::Topic(name)),
             });
         }
+
         if let Some(next) = rest.next() {
             response.next_cursor =
                 Some(Cursor { topic_name: name.to_owned(), partition_index: next.partition });
             break;
         }
     }
+
     response
 }
 

@@ -21,8 +21,8 @@ async fn handle(
 ) -> DescribeTransactionsResponse {
     let mut transaction_states = Vec::new();
     for id in distinct(request.transactional_ids, String::clone) {
-        transaction_states
-            .push(describe(context, &id, &rights).await.unwrap_or_else(|code| failed(&id, code)));
+        let state = describe(context, &id, &rights).await.unwrap_or_else(|code| failed(&id, code));
+        transaction_states.push(state);
     }
     DescribeTransactionsResponse { transaction_states, ..Default::default() }
 }
@@ -34,9 +34,11 @@ async fn describe(
 ) -> Result<TransactionState, ErrorCode> {
     rights.authorize(AclOperation::Describe, Resource::TransactionalId(id))?;
     let metadata = context.broker.transactions.describe(id).await.receive().await?;
+
     let mut topics =
         by_topic(&metadata.partitions, |topic, partitions| TopicData { topic, partitions });
     topics.retain(|topic| rights.can_describe_topic(&topic.topic));
+
     Ok(TransactionState {
         error_code: ErrorCode::NONE,
         transactional_id: id.to_owned(),

@@ -25,15 +25,19 @@ fn handle(
     for user in request.users.iter().flatten() {
         *mentions.entry(&user.name).or_default() += 1;
     }
+
+    // A request without users asks for all of them.
     if mentions.is_empty() {
         mentions.extend(configs.settings.scram_users().map(|user| (user, 1)));
     }
+
     let describe = |(user, mentions): (&str, usize)| {
         let info = |(mechanism, hash)| {
             let iterations = configs.settings.credential(user, hash)?.iterations.try_into().ok()?;
             Some(CredentialInfo { mechanism, iterations })
         };
         let infos: Vec<_> = MECHANISM_CODES.into_iter().filter_map(info).collect();
+
         let (error_code, message, credential_infos) = match (mentions, infos.len()) {
             (2.., _) => (
                 ErrorCode::DUPLICATE_RESOURCE,
@@ -45,6 +49,7 @@ fn handle(
             }
             _ => (ErrorCode::NONE, None, infos),
         };
+
         DescribeUserScramCredentialsResult {
             user: user.to_owned(),
             error_code,
@@ -52,6 +57,7 @@ fn handle(
             credential_infos,
         }
     };
+
     DescribeUserScramCredentialsResponse {
         results: mentions.into_iter().map(describe).collect(),
         ..Default::default()

@@ -30,6 +30,7 @@ async fn handle(
         error_code: if context.version() == 0 { ErrorCode::NONE } else { error_code },
         ..error_response(&request, error_code)
     };
+
     if let Err(denied) = rights.authorize(AclOperation::Alter, Resource::Cluster) {
         return refused(denied.code());
     }
@@ -41,6 +42,7 @@ async fn handle(
     {
         return if response.error_code.is_ok() { response } else { refused(response.error_code) };
     }
+
     let kind = match request.election_type {
         PREFERRED => ElectionKind::Preferred,
         UNCLEAN => ElectionKind::Unclean,
@@ -53,10 +55,12 @@ async fn handle(
         });
         named.collect()
     });
+
     let responses = match context.broker.controller.elect_leaders(kind, partitions).await {
         Ok(responses) => responses,
         Err(error) => return refused(error.code),
     };
+
     let mut topics: BTreeMap<String, Vec<PartitionResult>> = BTreeMap::new();
     if request.topic_partitions.is_none() {
         // As in Kafka, each topic is listed, but without the partitions that needed no election.
@@ -71,6 +75,7 @@ async fn handle(
             error_message,
         });
     }
+
     let replica_election_results = topics
         .into_iter()
         .map(|(topic, partition_result)| ReplicaElectionResult { topic, partition_result })

@@ -52,17 +52,16 @@ async fn end_transaction(
 ) -> Result<ProducerInstance, ErrorCode> {
     let sender = ProducerInstance::new(request.producer_id, request.producer_epoch);
     let is_v2 = context.version() >= EPOCH_BUMP_VERSION;
+
+    // A producer that has used its last epoch needs a new id for its next transaction.
     let new_id = if is_v2 && sender.epoch == LAST_EPOCH {
         Some(context.broker.new_producer_id().await?)
     } else {
         None
     };
+
     let end = EndTransaction { sender, commit: request.committed, is_v2, new_id };
-    context
-        .broker
-        .transactions
-        .end_transaction(&request.transactional_id, end)
-        .await
-        .receive()
-        .await
+    let transactions = &context.broker.transactions;
+    let pending = transactions.end_transaction(&request.transactional_id, end).await;
+    pending.receive().await
 }

@@ -87,23 +87,23 @@ async fn respond(
     deadline: Instant,
 ) -> Result<(Frame, Option<MemoryReservation>), CloseReason> {
     let is_client = *context.session.listener != *context.broker.config.inter_broker_listener();
-    if replica_id(&request, &context) >= 0
+    let is_follower = replica_id(&request, &context) >= 0;
+    if is_follower
         && (is_client || rights.authorize(AclOperation::ClusterAction, Resource::Cluster).is_err())
     {
         // A follower's fetch offset advances the high watermark, so clients must not fetch as a
         // follower. The partitions have the error too, because the response has no code of its own
         // before version 7.
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
-        return Ok((
-            context.reply(FetchResponse { error_code, ..error_response(&request, error_code) })?,
-            None,
-        ));
+        let response = FetchResponse { error_code, ..error_response(&request, error_code) };
+        return Ok((context.reply(response)?, None));
     }
+
     let fetch = Arc::new(FetchParams::new(&request, &context, rights));
     let sessions = &context.broker.fetch_sessions;
     let owner = sessions.lock().owner(&context.session.principal);
-    let client =
-        FetchClient { by_id: fetch.by_id, follower: fetch.follower.map(|(id, _)| id), owner };
+    let follower = fetch.follower.map(|follower| follower.id);
+    let client = FetchClient { by_id: fetch.by_id, follower, owner };
     let begun =
         FetchContext::begin(sessions, &request, client, fetch.replicas.now(), random_session_id);
     let mut session = match begun {
@@ -113,6 +113,7 @@ async fn respond(
         }
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
+
     // Kafka checks the isolation level when it has a partition to read, and has no better code for
     // an unknown one. Reading uncommitted records instead would hide the client's mistake.
     if !(0..=READ_COMMITTED).contains(&request.isolation_level)
@@ -121,9 +122,12 @@ async fn respond(
         session.finish_without_reading();
         let error_code = ErrorCode::UNKNOWN_SERVER_ERROR;
         let mut response = FetchResponse { error_code, ..error_response(&request, error_code) };
-        response.responses.retain(|_| context.version() < TOPIC_ID_VERSION);
+        if context.version() >= TOPIC_ID_VERSION {
+            response.responses.clear();
+        }
         return Ok((context.reply(response)?, None));
     }
+
     // Free the request now, because it may be large and the wait may take minutes.
     drop(request);
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
@@ -135,14 +139,17 @@ async fn respond(
         };
         return Ok((context.reply(empty)?, None));
     }
+
     session.partitions.set_rights_version(fetch.rights.version());
     let result = fetch.wait_and_read(&mut session.partitions, deadline).await?;
     fetch.record_in_journal(&session.partitions, &result.reads);
+
     let session_id = session.session_id();
     let responses = session.finish(result.reads);
     let mut response = FetchResponse { session_id, responses, ..Default::default() };
     add_leader_hints(&mut response, &context);
     fetch.count_bytes(&response);
+
     let frame = context.reply(response)?;
     if let Some(quota) = context.quota(QuotaType::Fetch) {
         quota.record(frame.len() as f64);
@@ -157,8 +164,8 @@ fn random_session_id() -> i32 {
 
 /// The id of the broker that fetches; negative for a client.
 fn replica_id(request: &FetchRequest, context: &RequestContext) -> i32 {
-    let says_state = context.version() >= REPLICA_STATE_VERSION;
-    if says_state { request.replica_state.replica_id } else { request.replica_id }
+    let has_replica_state = context.version() >= REPLICA_STATE_VERSION;
+    if has_replica_state { request.replica_state.replica_id } else { request.replica_id }
 }
 
 /// Adds the current leaders of partitions that have another leader, with their endpoints.
@@ -166,17 +173,18 @@ fn add_leader_hints(response: &mut FetchResponse, context: &RequestContext) {
     if context.version() < LEADER_HINT_VERSION {
         return;
     }
+
     let mut hints = LeaderHints::new(context);
     for topic in &mut response.responses {
         let name = || context.topic_name(topic.topic_id).ok();
         for data in &mut topic.partitions {
-            if let Some((leader_id, leader_epoch)) =
-                hints.leader(data.error_code, name, data.partition_index)
-            {
-                data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+            if let Some(leader) = hints.leader(data.error_code, name, data.partition_index) {
+                data.current_leader =
+                    LeaderIdAndEpoch { leader_id: leader.id, leader_epoch: leader.epoch };
             }
         }
     }
+
     response.node_endpoints = hints.endpoints(|node_id, at| NodeEndpoint {
         node_id,
         host: at.host,
@@ -192,8 +200,8 @@ struct FetchParams {
     max_bytes: usize,
     min_bytes: usize,
     read_committed: bool,
-    /// The id and the broker epoch of the follower that fetches; `None` for a client.
-    follower: Option<(i32, i64)>,
+    /// The follower that fetches; `None` for a client.
+    follower: Option<FetchingFollower>,
     /// A tool that compares replicas. It reads up to the log end offset of any replica
     /// (`FetchRequest.DEBUGGING_CONSUMER_ID`).
     is_debugging_consumer: bool,
@@ -206,6 +214,12 @@ struct FetchParams {
     replicas: Arc<ReplicaManager>,
     rights: Rights,
     recorder: Option<JournalRecorder>,
+}
+
+#[derive(Clone, Copy)]
+struct FetchingFollower {
+    id: i32,
+    broker_epoch: i64,
 }
 
 /// The result of one read of all partitions that are due.
@@ -239,7 +253,14 @@ impl FetchParams {
         // be followed by a very long pause.
         let burst =
             context.quota(QuotaType::Fetch).map_or(usize::MAX, |quota| quota.burst() as usize);
+
         let replica_id = replica_id(request, context);
+        let is_follower = replica_id >= 0;
+        let is_debugging_consumer = replica_id == DEBUGGING_CONSUMER;
+        let follower =
+            FetchingFollower { id: replica_id, broker_epoch: request.replica_state.replica_epoch };
+        let has_rack = !is_follower && !request.rack_id.is_empty();
+
         Self {
             by_id: context.version() >= TOPIC_ID_VERSION,
             max_bytes: usize::try_from(request.max_bytes)
@@ -248,16 +269,15 @@ impl FetchParams {
                 .min(burst),
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(burst),
             read_committed: request.isolation_level == READ_COMMITTED,
-            follower: (replica_id >= 0)
-                .then_some((replica_id, request.replica_state.replica_epoch)),
-            is_debugging_consumer: replica_id == DEBUGGING_CONSUMER,
-            may_read_from_follower: replica_id == DEBUGGING_CONSUMER
-                || (replica_id < 0 && context.version() >= FOLLOWER_READ_VERSION),
-            rack: (replica_id < 0 && !request.rack_id.is_empty()).then(|| request.rack_id.clone()),
+            follower: is_follower.then_some(follower),
+            is_debugging_consumer,
+            may_read_from_follower: is_debugging_consumer
+                || (!is_follower && context.version() >= FOLLOWER_READ_VERSION),
+            rack: has_rack.then(|| request.rack_id.clone()),
             broker: context.broker.clone(),
             listener: context.session.listener.clone(),
             rights,
-            recorder: context.recorder().filter(|_| replica_id < 0),
+            recorder: context.recorder().filter(|_| !is_follower),
             replicas: context.broker.replica_manager.clone(),
         }
     }
@@ -265,10 +285,11 @@ impl FetchParams {
     /// Records the client's positions, and the offsets of the records in `reads`.
     fn record_in_journal(&self, partitions: &CachedPartitions, reads: &[PartitionRead]) {
         let Some(recorder) = &self.recorder else { return };
+
         for ((_, cached), PartitionRead { data, .. }) in partitions.due().zip(reads) {
-            let (Ok(partition), from) = (&cached.partition, cached.requested.fetch_offset) else {
-                continue;
-            };
+            let Ok(partition) = &cached.partition else { continue };
+            let from = cached.requested.fetch_offset;
+
             if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
                 recorder.record(ClientAction::PositionLookup);
             } else if data.error_code.is_ok() && data.diverging_epoch.end_offset < 0 {
@@ -293,12 +314,17 @@ impl FetchParams {
         for topic in &response.responses {
             let bytes: usize =
                 topic.partitions.iter().flat_map(|data| &data.records).map(Bytes::len).sum();
+            if bytes == 0 {
+                continue;
+            }
+
             let id = if self.by_id {
                 Some(topic.topic_id)
             } else {
                 metadata.load().topic(&topic.topic).map(|topic| topic.id)
             };
-            let Some(id) = id.filter(|_| bytes > 0) else { continue };
+            let Some(id) = id else { continue };
+
             self.broker.counters.topics.record(id, metadata, |traffic| match self.follower {
                 Some(_) => traffic.replication_bytes_out += bytes as u64,
                 None => traffic.bytes_out += bytes as u64,
@@ -314,6 +340,7 @@ impl FetchParams {
         if !self.by_id {
             return self.broker.partition(self.authorize(&topic.name)?, partition);
         }
+
         let snapshot = self.broker.metadata_cache.load();
         let name = &snapshot.topic_by_id(topic.id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name;
         self.broker.partition_of(self.authorize(name)?, topic.id, partition)
@@ -321,12 +348,13 @@ impl FetchParams {
 
     /// Ends the idle state of a follower in partitions that it removes from its session.
     fn end_follower_sessions(&self, forgotten: &[ForgottenTopic]) {
-        let Some((replica, _)) = self.follower else { return };
+        let Some(follower) = self.follower else { return };
+
         for topic in forgotten {
             let key = TopicKey { name: topic.topic.clone(), id: topic.topic_id };
             for partition in &topic.partitions {
                 if let Ok(partition) = self.find(&key, *partition) {
-                    partition.end_follower_session(replica);
+                    partition.end_follower_session(follower.id);
                 }
             }
         }
@@ -342,6 +370,7 @@ impl FetchParams {
         let is_follower = self.follower.is_some();
         let find = |topic: &TopicKey, partition| self.find(topic, partition);
         partitions.find_due(&find);
+
         let mut is_first_read = true;
         loop {
             partitions.record_progress(is_follower);
@@ -351,16 +380,16 @@ impl FetchParams {
             {
                 return Ok(result);
             }
+
             if result.bytes == 0 {
                 self.record_in_journal(partitions, &result.reads);
             }
             let missing = (self.min_bytes - result.bytes) as u64;
             // Free the memory while this request waits.
             drop(result);
-            if timeout_at(deadline, partitions.wait_for_changes(missing, is_follower, &find))
-                .await
-                .is_err()
-            {
+
+            let changes = partitions.wait_for_changes(missing, is_follower, &find);
+            if timeout_at(deadline, changes).await.is_err() {
                 return self.read(partitions, false).await;
             }
         }
@@ -394,14 +423,17 @@ impl FetchParams {
         if is_small_read(partitions) {
             return Ok(self.read_due(partitions, is_first_read, reserved));
         }
+
         // Followers need no permit: they are few, and producers wait for them. But on a listener
         // that clients use, any client could fetch as a follower.
         let needs_permit =
             self.follower.is_none() || self.broker.config.is_for_clients(&self.listener);
-        let permit = match needs_permit {
-            true => self.broker.large_reads.clone().acquire_owned().await.ok(),
-            false => None,
+        let permit = if needs_permit {
+            self.broker.large_reads.clone().acquire_owned().await.ok()
+        } else {
+            None
         };
+
         let fetch = self.clone();
         let due = std::mem::take(partitions);
         let result = blocking(move || {
@@ -410,9 +442,10 @@ impl FetchParams {
             let result = fetch.read_due(&due, is_first_read, reserved);
             (due, result)
         });
-        let result = result.await.map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
-        *partitions = result.0;
-        Ok(result.1)
+        let (due, reads) =
+            result.await.map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
+        *partitions = due;
+        Ok(reads)
     }
 
     /// Reads the partitions that are due. Only the first read of a request records the follower's
@@ -424,6 +457,7 @@ impl FetchParams {
         reserved: Option<MemoryReservation>,
     ) -> PartitionReads {
         let mut result = PartitionReads { reserved, ..Default::default() };
+
         for (index, cached) in partitions.due() {
             let data = self.read_partition(cached, is_first_read, &mut result);
             let is_idle = self.is_idle(cached, &data);
@@ -432,6 +466,7 @@ impl FetchParams {
                 return result;
             }
         }
+
         result.reserved = None;
         result
     }
@@ -452,32 +487,24 @@ impl FetchParams {
             }
             Err(code) => return refused(requested, *code, result),
         };
+
         let mocked = self.mocked(partition, requested);
         let view = partition.view();
-        let role = match partition.check_replica(requested.current_leader_epoch.max(-1)) {
-            Ok(_) if mocked.is_leaderless => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            Ok(Role::Follower(_)) if mocked.follower_start > Some(requested.fetch_offset) => {
-                Err(ErrorCode::OFFSET_OUT_OF_RANGE)
-            }
-            role if mocked.read_replica == Some(self.broker.config.node_id) => role,
-            Ok(Role::Follower(_)) if !self.may_read_from_follower => {
-                Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-            }
-            role => role,
-        };
-        let role = match role {
+        let role = match self.check_role(partition, requested, &mocked) {
             Ok(role) => role,
             // This broker may have stopped serving the partition since the lookup.
             Err(code) => {
-                let code = self.broker.missing_replica_error(
-                    &partition.name().topic,
-                    requested.partition,
-                    code,
-                );
+                let topic = &partition.name().topic;
+                let code = self.broker.missing_replica_error(topic, requested.partition, code);
                 return refused(requested, code, result);
             }
         };
-        let limit = mocked.follower_end.filter(|_| role != Role::Leader).unwrap_or(i64::MAX);
+
+        // A scenario can make a follower appear to lag.
+        let limit = match mocked.follower_end {
+            Some(end) if role != Role::Leader => end,
+            _ => i64::MAX,
+        };
         let mut data = PartitionData {
             partition_index: requested.partition,
             high_watermark: view.high_watermark.min(limit),
@@ -488,6 +515,7 @@ impl FetchParams {
             records: Some(Bytes::new()),
             ..Default::default()
         };
+
         if self.follower.is_none() && requested.last_fetched_epoch > partition.leader_epoch() {
             return refused(requested, ErrorCode::OFFSET_OUT_OF_RANGE, result);
         }
@@ -501,6 +529,7 @@ impl FetchParams {
             result.must_respond = true;
             return data;
         }
+
         if role == Role::Leader
             && let Some(replica) = self.find_preferred_read_replica(partition, requested)
         {
@@ -508,6 +537,7 @@ impl FetchParams {
             result.must_respond = true;
             return data;
         }
+
         let is_held = self.is_replication_held(partition);
         let bound =
             if is_held { requested.fetch_offset } else { self.max_offset(partition, &data) };
@@ -522,50 +552,75 @@ impl FetchParams {
                 first_offset: aborted.first_offset,
             }));
         }
+
         if let Err(code) = view.check() {
             return refused(requested, code, result);
         }
-        match read {
-            Ok(FetchData { records, has_later_segment, .. }) => {
-                result.must_respond |= has_later_segment && !records.is_empty();
-                if let Some(follower) = self.follower {
-                    if let Err(code) =
-                        self.check_follower(partition, requested, follower, is_first_read)
-                    {
-                        return refused(requested, code, result);
-                    }
-                    data.high_watermark = partition.high_watermark();
-                    let (high_watermark, log_start_offset) = known_to_follower(cached);
-                    result.must_respond |= high_watermark < data.high_watermark;
-                    result.must_respond |= (0..data.log_start_offset).contains(&log_start_offset);
-                    result.bytes += records.len();
-                }
-                data.records = Some(records);
-                data
-            }
+
+        let FetchData { records, has_later_segment, .. } = match read {
+            Ok(read) => read,
             Err(error) => {
                 let code = error_code(&error);
                 if code != ErrorCode::OFFSET_OUT_OF_RANGE {
-                    tracing::error!(partition = %partition.name(), %error, "cannot read from the log");
+                    tracing::error!(
+                        partition = %partition.name(),
+                        %error,
+                        "cannot read from the log"
+                    );
                 }
-                refused(requested, code, result)
+                return refused(requested, code, result);
+            }
+        };
+        result.must_respond |= has_later_segment && !records.is_empty();
+
+        if let Some(follower) = self.follower {
+            if let Err(code) = self.check_follower(partition, requested, follower, is_first_read) {
+                return refused(requested, code, result);
+            }
+
+            // The follower's fetch offset may just have advanced the high watermark. The follower
+            // learns of a new high watermark or log start offset at once, even without records.
+            data.high_watermark = partition.high_watermark();
+            let known = known_to_follower(cached);
+            result.must_respond |= known.high_watermark < data.high_watermark;
+            result.must_respond |= (0..data.log_start_offset).contains(&known.log_start_offset);
+            result.bytes += records.len();
+        }
+
+        data.records = Some(records);
+        data
+    }
+
+    /// Returns the role of this broker's replica, if it may serve the fetch.
+    fn check_role(
+        &self,
+        partition: &Partition,
+        requested: &FetchPartition,
+        mocked: &MockedPartition,
+    ) -> Result<Role, ErrorCode> {
+        let role = partition.check_replica(requested.current_leader_epoch.max(-1))?;
+        if mocked.is_leaderless {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+
+        if matches!(role, Role::Follower(_)) {
+            if mocked.follower_start.is_some_and(|start| requested.fetch_offset < start) {
+                return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+            }
+            let is_mocked_read_replica = mocked.read_replica == Some(self.broker.config.node_id);
+            if !is_mocked_read_replica && !self.may_read_from_follower {
+                return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             }
         }
+        Ok(role)
     }
-}
 
-impl FetchParams {
     /// Only consumers see the mocked state of a partition.
     fn mocked(&self, partition: &Partition, requested: &FetchPartition) -> MockedPartition {
-        match self.follower {
-            Some(_) => MockedPartition::default(),
-            None => self
-                .broker
-                .faults
-                .intercepts
-                .partitions
-                .get(&partition.name().topic, requested.partition),
+        if self.follower.is_some() {
+            return MockedPartition::default();
         }
+        self.broker.faults.intercepts.partitions.get(&partition.name().topic, requested.partition)
     }
 
     /// Whether a scenario keeps the records of this leader from its followers.
@@ -594,11 +649,12 @@ impl FetchParams {
             && data.diverging_epoch.end_offset < 0
             && data.preferred_read_replica < 0
             && data.records.as_ref().is_none_or(Bytes::is_empty);
+
         // A follower outside the ISR can join it only with a fetch, so its partition is never idle.
         is_empty
             && cached.requested.fetch_offset >= self.max_offset(partition, data)
             && self.mocked(partition, &cached.requested).follower_end.is_none()
-            && self.follower.is_none_or(|(replica, _)| partition.is_in_sync(replica))
+            && self.follower.is_none_or(|follower| partition.is_in_sync(follower.id))
     }
 
     /// Reads up to the limits of the request and, for a client, of the free memory. The first batch
@@ -613,24 +669,29 @@ impl FetchParams {
     ) -> Result<FetchData, StorageError> {
         let limit = usize::try_from(requested.partition_max_bytes).unwrap_or(0);
         let limit = limit.min(self.max_bytes.saturating_sub(result.bytes));
-        let first = result.bytes == 0;
-        if let Some((follower, _)) = self.follower {
+        let is_first = result.bytes == 0;
+
+        if let Some(follower) = self.follower {
+            // As in Kafka, the replication throttle applies only to followers outside the ISR.
             let quota = &self.replicas.leader_quota;
             let allowed = quota
                 .available(partition.name(), || self.replicas.now())
-                .filter(|_| !partition.is_in_sync(follower));
+                .filter(|_| !partition.is_in_sync(follower.id));
             let limit = allowed.map_or(limit, |allowed| allowed.min(limit));
-            let read =
-                log.read(requested.fetch_offset, limit, bound, first && allowed != Some(0))?;
+            let may_exceed_limit = is_first && allowed != Some(0);
+
+            let read = log.read(requested.fetch_offset, limit, bound, may_exceed_limit)?;
             if allowed.is_some() {
                 quota.record(read.records.len());
             }
             return Ok(read);
         }
+
         let memory = &self.broker.fetch_memory;
         let mut reservation = memory.reserve_free(limit);
         let mut read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
-        if first && read.first_batch_bytes > reservation.bytes() {
+
+        if is_first && read.first_batch_bytes > reservation.bytes() {
             let first_batch_bytes_needed = read.first_batch_bytes;
             drop(reservation);
             let reserved = result
@@ -645,6 +706,7 @@ impl FetchParams {
             reservation = reserved;
             read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
         }
+
         reservation.shrink_to(read.records.len());
         result.keep(reservation, &read.records);
         Ok(read)
@@ -656,13 +718,14 @@ impl FetchParams {
         &self,
         partition: &Partition,
         requested: &FetchPartition,
-        (replica, broker_epoch): (i32, i64),
+        FetchingFollower { id: replica, broker_epoch }: FetchingFollower,
         is_first_read: bool,
     ) -> Result<(), ErrorCode> {
         let leader_epoch = requested.current_leader_epoch;
         if !is_first_read {
             return partition.check_leader(leader_epoch);
         }
+
         let fetch = FollowerFetch { replica, broker_epoch, offset: requested.fetch_offset };
         partition.update_follower_fetch_state(fetch, leader_epoch, self.replicas.now())?;
         partition.update_follower_log_start(replica, requested.log_start_offset);
@@ -680,12 +743,14 @@ impl FetchParams {
         if let Some(id) = self.mocked(partition, requested).read_replica {
             return (id != config.node_id && partition.is_in_sync(id)).then_some(id);
         }
+
         let rack = self.rack.as_ref()?;
         if config.replica_selector != ReplicaSelector::RackAware
             || config.rack.as_ref() == Some(rack)
         {
             return None;
         }
+
         let snapshot = self.broker.metadata_cache.load();
         let is_close = |id: &i32| {
             let broker = snapshot.broker(*id).filter(|broker| broker.rack.as_ref() == Some(rack));
@@ -697,30 +762,38 @@ impl FetchParams {
 
 /// Whether all data to read is small and in memory.
 fn is_small_read(partitions: &CachedPartitions) -> bool {
-    let mut reservation = SMALL_READ_BYTES;
+    let mut budget = SMALL_READ_BYTES;
     for (_, CachedPartition { requested, partition, .. }) in partitions.due() {
         let Ok(partition) = partition else { continue };
-        let Some(there) = partition.reader().recent_bytes_from(requested.fetch_offset) else {
+        let Some(available) = partition.reader().recent_bytes_from(requested.fetch_offset) else {
             return false;
         };
-        let wanted = there.min(u64::try_from(requested.partition_max_bytes).unwrap_or(0));
-        let Some(rest) = reservation.checked_sub(wanted) else { return false };
-        reservation = rest;
+
+        let wanted = available.min(u64::try_from(requested.partition_max_bytes).unwrap_or(0));
+        if wanted > budget {
+            return false;
+        }
+        budget -= wanted;
     }
     true
 }
 
-/// The high watermark and the log start offset that the follower knows, from its request or from
-/// the last response.
-fn known_to_follower(cached: &CachedPartition) -> (i64, i64) {
-    let requested = &cached.requested;
-    match &cached.last_response {
-        None => (requested.high_watermark, requested.log_start_offset),
-        Some(response) => (
-            requested.high_watermark.max(response.high_watermark),
-            requested.log_start_offset.max(response.log_start_offset),
-        ),
+struct KnownOffsets {
+    high_watermark: i64,
+    log_start_offset: i64,
+}
+
+/// The offsets that the follower knows, from its request or from the last response.
+fn known_to_follower(cached: &CachedPartition) -> KnownOffsets {
+    let mut known = KnownOffsets {
+        high_watermark: cached.requested.high_watermark,
+        log_start_offset: cached.requested.log_start_offset,
+    };
+    if let Some(response) = &cached.last_response {
+        known.high_watermark = known.high_watermark.max(response.high_watermark);
+        known.log_start_offset = known.log_start_offset.max(response.log_start_offset);
     }
+    known
 }
 
 fn refused(
@@ -729,6 +802,7 @@ fn refused(
     result: &mut PartitionReads,
 ) -> PartitionData {
     result.must_respond = true;
+
     let is_before_read = matches!(
         error_code,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -760,6 +834,7 @@ fn error_response(request: &FetchRequest, code: ErrorCode) -> FetchResponse {
             ..Default::default()
         }),
     });
+
     // A request within a session may contain no partitions, so the error then goes into the
     // top-level field.
     let error_code = if responses.is_empty() { code } else { ErrorCode::NONE };

@@ -19,6 +19,8 @@ pub(super) const API: ApiRow = row!(FindCoordinatorRequest, 0..=6, waits, [right
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
+/// The first version with several keys in one request (KIP-699).
+const BATCH_VERSION: i16 = 4;
 /// The first version with the key type of share coordinators.
 const SHARE_VERSION: i16 = 6;
 
@@ -29,7 +31,7 @@ async fn handle(
 ) -> FindCoordinatorResponse {
     let missing = topic_of(request.key_type, context.version())
         .filter(|topic| context.broker.metadata_cache.load().topic(topic).is_none());
-    let keys = if context.version() >= 4 {
+    let keys = if context.version() >= BATCH_VERSION {
         &request.coordinator_keys
     } else {
         std::slice::from_ref(&request.key)
@@ -38,6 +40,7 @@ async fn handle(
         let (operation, resource) = needed_right(key, request.key_type);
         rights.allows(operation, resource)
     };
+
     if let Some(topic) = missing
         && keys.iter().any(is_allowed)
     {
@@ -47,11 +50,13 @@ async fn handle(
             }
         }
     }
-    if context.version() >= 4 {
+
+    if context.version() >= BATCH_VERSION {
         let keys = request.coordinator_keys.into_iter();
         let coordinators = keys.map(|key| find(context, &rights, key, request.key_type)).collect();
         return FindCoordinatorResponse { coordinators, ..Default::default() };
     }
+
     let found = find(context, &rights, request.key, request.key_type);
     FindCoordinatorResponse {
         error_code: found.error_code,
@@ -89,6 +94,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         error_message: Some(message.to_owned()),
         ..Default::default()
     };
+
     let Some(topic) = topic_of(key_type, context.version()) else {
         return no_coordinator(
             key,
@@ -113,6 +119,7 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
         SHARE => context.broker.share_coordinator.partition_for(&key),
         _ => context.broker.groups.runtime().partition_for(&key),
     };
+
     let snapshot = context.broker.metadata_cache.load();
     let leader = partition.and_then(|partition| snapshot.leader(topic, partition));
     let endpoint =
@@ -141,6 +148,7 @@ fn error_response(request: &FindCoordinatorRequest, code: ErrorCode) -> FindCoor
         let port = NO_LEADER;
         return FindCoordinatorResponse { error_code: code, node_id, port, ..Default::default() };
     }
+
     let coordinators = each(&request.coordinator_keys, |key| Coordinator {
         key: key.clone(),
         node_id: NO_LEADER,

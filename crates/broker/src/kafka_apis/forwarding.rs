@@ -49,6 +49,7 @@ impl RequestContext {
         if self.session.is_broker || controller.is_alone() {
             return None;
         }
+
         let attempts = Box::pin(async {
             while !controller.is_active() {
                 tokio::select! {
@@ -62,6 +63,7 @@ impl RequestContext {
             }
             None
         });
+
         let response = timeout(CONTROLLER_TIMEOUT, attempts).await;
         response.unwrap_or_else(|_| Some(error_response(request, ErrorCode::REQUEST_TIMED_OUT)))
     }

@@ -25,9 +25,13 @@ fn handle(
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
     let broker = &context.broker;
-    let id =
-        Some(request.client_instance_id).filter(|id| !id.is_zero()).unwrap_or_else(random_uuid);
+    let id = if request.client_instance_id.is_zero() {
+        random_uuid()
+    } else {
+        request.client_instance_id
+    };
     let subscription = subscription_of(context, id);
+
     let allowed = match broker.config.telemetry_receiver {
         Some(_) => broker.counters.clients.lock().subscribe(
             id,
@@ -39,6 +43,7 @@ fn handle(
     if let Err(error_code) = allowed {
         return GetTelemetrySubscriptionsResponse { error_code, ..Default::default() };
     }
+
     GetTelemetrySubscriptionsResponse {
         client_instance_id: id,
         subscription_id: subscription.id,
@@ -52,8 +57,11 @@ fn handle(
 
 pub(super) fn subscription_of(context: &RequestContext, id: Uuid) -> ClientSubscription {
     let session = &context.session;
-    let (name, version) =
-        session.software.get().map_or(("unknown", "unknown"), |(name, version)| (name, version));
+    let (name, version) = match session.software.get() {
+        Some(software) => (&*software.name, &*software.version),
+        None => ("unknown", "unknown"),
+    };
+
     context.broker.configs.load().telemetry.of_client(&[
         ("client_instance_id", &id.to_string()),
         ("client_id", context.head.client_id.as_deref().unwrap_or_default()),

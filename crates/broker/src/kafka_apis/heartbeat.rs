@@ -19,14 +19,12 @@ async fn handle(context: RequestContext, request: HeartbeatRequest) -> Result<Re
         generation: request.generation_id,
         supports_member_epochs: false,
     };
+
     if let Some(recorder) = context.recorder() {
-        recorder.record_member(
-            &member.group_id,
-            &member.member_id,
-            None,
-            member.instance_id.is_none(),
-        );
+        let must_leave = member.instance_id.is_none();
+        recorder.record_member(&member.group_id, &member.member_id, None, must_leave);
     }
+
     let response = context.broker.groups.heartbeat(member).await;
     Ok(context.reply_later(async move {
         let error_code = response.receive().await.err().unwrap_or(ErrorCode::NONE);

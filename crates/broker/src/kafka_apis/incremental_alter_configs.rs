@@ -31,6 +31,8 @@ pub(super) const API: ApiRow =
 /// `AlterConfigOp.OpType`.
 pub(super) const SET: i8 = 0;
 pub(super) const DELETE: i8 = 1;
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
 
 type AlterResult = Result<(), ControllerError>;
 
@@ -48,13 +50,13 @@ pub(super) async fn handle(
             let message = format!("The request names {} more than once.", resource.resource_name);
             return Err(ControllerError { code: ErrorCode::INVALID_REQUEST, message });
         }
+
         // As in Kafka, a malformed request is refused before the permissions are checked.
         check_form(resource)?;
-        Ok((
-            ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?,
-            changes(resource)?,
-        ))
+        let target = ConfigTarget::authorize(context, &rights, AclOperation::AlterConfigs, named)?;
+        Ok((target, changes(resource)?))
     };
+
     let validate_only = request.validate_only;
     let mut results = vec![Ok(()); request.resources.len()];
     // Each of these two lists is saved with one write.
@@ -64,17 +66,18 @@ pub(super) async fn handle(
         match check(resource) {
             Ok((ConfigTarget::Topic, changes)) => topics.push((index, (resource.clone(), changes))),
             Ok((ConfigTarget::Named(resource), changes)) => {
-                named.push((index, (resource, changes)))
+                named.push((index, (resource, changes)));
             }
             Ok((ConfigTarget::Broker(id), changes)) => {
                 results[index] = alter_broker(context, id, changes, validate_only).await;
             }
             Ok((ConfigTarget::Loggers, changes)) => {
-                results[index] = alter_loggers(changes, validate_only)
+                results[index] = alter_loggers(changes, validate_only);
             }
             Err(error) => results[index] = Err(error),
         }
     }
+
     let mut record = |indexes: Vec<usize>, altered: Result<Vec<AlterResult>, ControllerError>| {
         let altered = altered.unwrap_or_else(|error| vec![Err(error); indexes.len()]);
         indexes.into_iter().zip(altered).for_each(|(index, result)| results[index] = result);
@@ -83,6 +86,7 @@ pub(super) async fn handle(
     record(indexes, alter_topics(context, topics, validate_only).await);
     let (indexes, named) = named.into_iter().unzip();
     record(indexes, alter_named(context, named, validate_only).await);
+
     for (resource, result) in request.resources.iter().zip(&results) {
         if result.is_ok() && !validate_only {
             let set = resource.configs.iter().filter(|config| config.config_operation != DELETE);
@@ -93,10 +97,11 @@ pub(super) async fn handle(
             );
         }
     }
+
     let responses = request
         .resources
         .iter()
-        .zip(results)
+        .zip(&results)
         .map(|(resource, result)| to_response(resource, result));
     IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }
 }
@@ -130,6 +135,7 @@ async fn alter_topics(
     if topics.is_empty() {
         return Ok(Vec::new());
     }
+
     let request = IncrementalAlterConfigsRequest {
         resources: each(&topics, |(topic, _)| topic.clone()),
         validate_only,
@@ -138,6 +144,7 @@ async fn alter_topics(
         let topics = topics.into_iter().map(|(topic, changes)| (topic.resource_name, changes));
         return context.broker.controller.alter_configs(topics.collect(), validate_only).await;
     };
+
     Ok(each(&response.responses, |topic| match topic.error_code {
         ErrorCode::NONE => Ok(()),
         code => {
@@ -154,6 +161,7 @@ async fn alter_named(
     if resources.is_empty() {
         return Ok(Vec::new());
     }
+
     let limits = context.broker.config.groups.clone();
     let share_limits = context.broker.shares.config.clone();
     let alter = move |settings: &mut DynamicSettings| {
@@ -163,6 +171,7 @@ async fn alter_named(
             let next = apply_config_changes(settings.of(&resource).clone(), changes, |name| {
                 scope.default_list(name)
             })?;
+
             if is_group {
                 GroupSetting::validate(&next, &limits)
                     .and_then(|()| share_limits.validate(&next))
@@ -170,6 +179,7 @@ async fn alter_named(
             } else {
                 validate_subscription(&next)?;
             }
+
             if !validate_only {
                 settings.replace(resource, next);
             }
@@ -190,6 +200,7 @@ fn validate_subscription(values: &SettingValues) -> AlterResult {
         };
         let checked =
             SettingScope::ClientMetrics.check(name, value).unwrap_or_else(|| Err(unknown()));
+
         // These are Kafka's codes.
         let code =
             if name == "match" { ErrorCode::INVALID_CONFIG } else { ErrorCode::INVALID_REQUEST };
@@ -222,8 +233,8 @@ fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, Control
         let op = match config.config_operation {
             SET => ConfigOp::Set,
             DELETE => ConfigOp::Delete,
-            2 => ConfigOp::Append,
-            3 => ConfigOp::Subtract,
+            APPEND => ConfigOp::Append,
+            SUBTRACT => ConfigOp::Subtract,
             other => {
                 return refuse(
                     ErrorCode::INVALID_REQUEST,
@@ -242,9 +253,9 @@ fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, Control
 
 fn to_response(
     resource: &AlterConfigsResource,
-    result: AlterResult,
+    result: &AlterResult,
 ) -> AlterConfigsResourceResponse {
-    let (error_code, error_message) = error_fields(&result);
+    let (error_code, error_message) = error_fields(result);
     AlterConfigsResourceResponse {
         error_code,
         error_message,

@@ -24,12 +24,15 @@ async fn handle(
     request: InitProducerIdRequest,
     rights: Rights,
 ) -> InitProducerIdResponse {
-    let (error_code, producer, ongoing) = match init_producer(context, &request, &rights).await {
-        Ok(InitializedProducer { producer, ongoing }) => (ErrorCode::NONE, producer, ongoing),
-        Err(error) => {
-            (context.fit_fenced_error(error, FENCED_VERSION), ProducerInstance::NONE, None)
-        }
-    };
+    let (error_code, InitializedProducer { producer, ongoing }) =
+        match init_producer(context, &request, &rights).await {
+            Ok(initialized) => (ErrorCode::NONE, initialized),
+            Err(error) => {
+                let none = InitializedProducer { producer: ProducerInstance::NONE, ongoing: None };
+                (context.fit_fenced_error(error, FENCED_VERSION), none)
+            }
+        };
+
     let ongoing = ongoing.unwrap_or(ProducerInstance::NONE);
     InitProducerIdResponse {
         error_code,
@@ -51,19 +54,20 @@ async fn init_producer(
         if !rights.allows_on_any_topic(AclOperation::Write) {
             rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster)?;
         }
+        // Without a transactional id, the former id and epoch are only validated.
         sender_of(request)?;
         return Ok(InitializedProducer {
             producer: ProducerInstance::new(broker.new_producer_id().await?, 0),
             ongoing: None,
         });
     };
+
     rights.authorize(AclOperation::Write, Resource::TransactionalId(id))?;
     if request.enable2_pc {
         rights.authorize(AclOperation::TwoPhaseCommit, Resource::TransactionalId(id))?;
     }
-    if (request.enable2_pc || request.keep_prepared_txn)
-        && !broker.config.transactions.two_phase_commit
-    {
+    let needs_two_phase_commit = request.enable2_pc || request.keep_prepared_txn;
+    if needs_two_phase_commit && !broker.config.transactions.two_phase_commit {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
 

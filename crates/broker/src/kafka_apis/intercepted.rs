@@ -20,6 +20,7 @@ pub(super) async fn serve(
 ) -> Result<Reply, CloseReason> {
     let call =
         InterceptedCall { version: context.version(), correlation_id: context.head.correlation_id };
+
     match intercepted.action.clone() {
         Action::Delay(by) => {
             tokio::select! {

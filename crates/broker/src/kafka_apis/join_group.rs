@@ -25,10 +25,12 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
     let version = context.version();
     let millis = |millis: i32| Duration::from_millis(u64::try_from(millis).unwrap_or(0));
     let session_timeout = millis(request.session_timeout_ms);
+
     let recorder = context.recorder();
     if let (Some(recorder), Some(protocol)) = (&recorder, request.protocols.first()) {
         recorder.record_assignor(&protocol.name);
     }
+
     let join = JoinGroup {
         group_id: request.group_id,
         member_id: request.member_id,
@@ -51,12 +53,14 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         require_known_member: version >= KNOWN_MEMBER_VERSION,
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
+
     let member_id = join.member_id.clone();
     // Static members and Kafka Streams stay in their group on purpose, so that a quick restart
     // causes no rebalance.
     let is_streams = join.protocols.iter().any(|(name, _)| name == STREAMS_ASSIGNOR);
     let must_leave = join.instance_id.is_none() && !is_streams;
     let journal_entry = recorder.map(|recorder| (recorder, join.group_id.clone()));
+
     let pending = context.broker.groups.join(join).await;
     Ok(context.reply_later(async move {
         match pending.receive().await {

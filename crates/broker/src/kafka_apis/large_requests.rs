@@ -1,4 +1,5 @@
-//! [`LargeRequests`]: decodes and handles large requests on blocking threads, because they would occupy a runtime thread for too long.
+//! [`LargeRequests`]: decodes and handles large requests on blocking threads, because they would
+//! occupy a runtime thread for too long.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -69,6 +70,7 @@ impl LargeRequests {
                 let polled = work.as_mut().poll(&mut Context::from_waker(&waker));
                 (polled, work)
             });
+
             let (polled, rest) =
                 step.await.map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
             match polled {

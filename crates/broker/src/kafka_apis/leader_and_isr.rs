@@ -22,13 +22,14 @@ pub(super) const API: ApiRow = row!(
 async fn handle(context: &RequestContext, request: LeaderAndIsrRequest) -> LeaderAndIsrResponse {
     let (stamp, request) = leader_and_isr(request);
     let ids: Vec<_> = request.topics.iter().map(|topic| topic.id).collect();
-    let outcomes = match context
-        .handle_control_request(move |handler| handler.leader_and_isr(stamp, &request))
-        .await
-    {
+
+    let handled =
+        context.handle_control_request(move |handler| handler.leader_and_isr(stamp, &request));
+    let outcomes = match handled.await {
         Ok(outcomes) => outcomes,
         Err(error_code) => return LeaderAndIsrResponse { error_code, ..Default::default() },
     };
+
     let topics = ids.into_iter().zip(outcomes).map(|(topic_id, outcomes)| {
         let partition_errors =
             outcomes.partitions.into_iter().map(|(partition_index, error_code)| {
@@ -36,6 +37,7 @@ async fn handle(context: &RequestContext, request: LeaderAndIsrRequest) -> Leade
             });
         LeaderAndIsrTopicError { topic_id, partition_errors: partition_errors.collect() }
     });
+
     LeaderAndIsrResponse {
         error_code: ErrorCode::NONE,
         topics: topics.collect(),

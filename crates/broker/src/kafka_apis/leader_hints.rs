@@ -20,6 +20,17 @@ pub(super) struct LeaderHints<'a> {
     endpoints: BTreeMap<i32, LeaderEndpoint>,
 }
 
+/// The leader of a partition.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CurrentLeader {
+    pub(super) id: i32,
+    pub(super) epoch: i32,
+}
+
+impl CurrentLeader {
+    const UNKNOWN: Self = Self { id: NO_LEADER, epoch: -1 };
+}
+
 /// The address of a leader.
 #[derive(Debug)]
 pub(super) struct LeaderEndpoint {
@@ -41,10 +52,11 @@ impl<'a> LeaderHints<'a> {
         error: ErrorCode,
         topic: impl FnOnce() -> Option<Arc<str>>,
         partition: i32,
-    ) -> Option<(i32, i32)> {
+    ) -> Option<CurrentLeader> {
         if !LEADER_MOVED.contains(&error) {
             return None;
         }
+
         let topic = topic()?;
         let broker = &self.context.broker;
         let snapshot = broker.metadata_cache.load();
@@ -54,25 +66,29 @@ impl<'a> LeaderHints<'a> {
         };
         let hosted = broker.replica_manager.partition(&topic, partition);
         let (id, epoch) = hosted.ok().map(|partition| partition.leader()).or_else(cached)?;
+
         // Use the listener that the request arrived on. The leader might not have a listener with
         // that name.
-        let leader = snapshot.broker(id).filter(|_| id != NO_LEADER);
-        self.endpoints.extend(leader.and_then(|leader| {
-            let endpoint = leader.endpoint(&self.context.session.listener)?;
+        if id != NO_LEADER
+            && let Some(leader) = snapshot.broker(id)
+            && let Some(endpoint) = leader.endpoint(&self.context.session.listener)
+        {
             let host = endpoint.host.clone();
             let rack = leader.rack.clone();
-            Some((id, LeaderEndpoint { host, port: i32::from(endpoint.port), rack }))
-        }));
-        Some((id, epoch))
+            self.endpoints
+                .insert(id, LeaderEndpoint { host, port: i32::from(endpoint.port), rack });
+        }
+
+        Some(CurrentLeader { id, epoch })
     }
 
-    /// Groups results by topic id. `build` gets the partition's number, its result, and its leader
-    /// and leader epoch or (−1, −1).
+    /// Groups results by topic id. `build` gets the partition's number, its result, and its leader,
+    /// whose id and epoch are −1 if there is no hint.
     pub(super) fn by_topic<T, P, const N: usize>(
         &mut self,
         results: impl IntoIterator<Item = ((Uuid, i32), T)>,
         errors: impl Fn(&T) -> [ErrorCode; N],
-        build: impl Fn(i32, T, (i32, i32)) -> P,
+        build: impl Fn(i32, T, CurrentLeader) -> P,
     ) -> BTreeMap<Uuid, Vec<P>> {
         let mut topics = BTreeMap::<_, Vec<_>>::new();
         let context = self.context;
@@ -80,11 +96,8 @@ impl<'a> LeaderHints<'a> {
             let leader = errors(&result)
                 .into_iter()
                 .find_map(|error| self.leader(error, || context.topic_name(id).ok(), number));
-            topics.entry(id).or_default().push(build(
-                number,
-                result,
-                leader.unwrap_or((NO_LEADER, -1)),
-            ));
+            let leader = leader.unwrap_or(CurrentLeader::UNKNOWN);
+            topics.entry(id).or_default().push(build(number, result, leader));
         }
         topics
     }

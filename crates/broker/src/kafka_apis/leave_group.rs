@@ -27,11 +27,13 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<R
     } else {
         vec![LeavingMember { member_id: request.member_id, instance_id: None }]
     };
+
     if let Some(recorder) = context.recorder() {
         for member in &members {
             recorder.record_member(&request.group_id, &member.member_id, None, false);
         }
     }
+
     let response = context.broker.groups.leave(request.group_id, members.clone()).await;
     Ok(context.reply_later(async move {
         match response.receive().await {

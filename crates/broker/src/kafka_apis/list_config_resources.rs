@@ -27,6 +27,7 @@ fn handle(
             ..Default::default()
         };
     }
+
     let configs = context.broker.configs.load();
     let topics = configs.cluster.topics.keys().map(|name| (TOPIC, name.clone()));
     let brokers = configs
@@ -38,6 +39,7 @@ fn handle(
         SettingResource::ClientMetrics(name) => Some((CLIENT_METRICS, name.clone())),
         _ => None,
     });
+
     let listed = topics
         .chain(brokers)
         .chain(named)

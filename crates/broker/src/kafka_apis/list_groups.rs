@@ -17,21 +17,25 @@ async fn handle(
     request: ListGroupsRequest,
     rights: Rights,
 ) -> ListGroupsResponse {
-    let wanted = |filter: &[String], value: &str| {
+    let passes = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
+
     let (error_code, mut groups) = match context.broker.groups.list().await {
         Ok(groups) => (ErrorCode::NONE, groups),
         Err(code) => (code, Vec::new()),
     };
+
+    // As in Kafka, a client that may describe the cluster sees all groups.
     if !rights.allows(AclOperation::Describe, Resource::Cluster) {
         groups.retain(|group| {
             rights.allows(AclOperation::Describe, Resource::Group(&group.group_id))
         });
     }
+
     let wanted = groups.into_iter().filter(|group| {
-        wanted(&request.states_filter, group.state)
-            && wanted(&request.types_filter, group.group_type)
+        passes(&request.states_filter, group.state)
+            && passes(&request.types_filter, group.group_type)
     });
     let listed = wanted.map(|group| ListedGroup {
         group_id: group.group_id,

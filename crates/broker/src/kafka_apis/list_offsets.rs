@@ -41,22 +41,28 @@ fn handle(
     request: ListOffsetsRequest,
     rights: Rights,
 ) -> ListOffsetsResponse {
-    if !(READ_UNCOMMITTED..=READ_COMMITTED).contains(&request.isolation_level)
+    // Kafka has no better code for an unknown isolation level, and notices it only when it has a
+    // topic to read.
+    let is_known_isolation = (READ_UNCOMMITTED..=READ_COMMITTED).contains(&request.isolation_level);
+    if !is_known_isolation
         && request.topics.iter().any(|topic| rights.can_describe_topic(&topic.name))
     {
         return error_response(&request, ErrorCode::UNKNOWN_SERVER_ERROR);
     }
+
     let reader = match request.isolation_level {
         // Replicas and debugging consumers (−2) read up to the log end offset.
         _ if request.replica_id != CONSUMER => Reader::Replica,
         READ_COMMITTED => Reader::Committed,
         _ => Reader::Uncommitted,
     };
+
     // Reject partitions that are listed twice, as Kafka does. Otherwise one request could
     // decompress the same batch 100,000 times.
     let repeated = repeated(request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|requested| (requested.partition_index, topic.name.as_str()))
     }));
+
     let topics = request.topics.iter().map(|topic| {
         let name = rights
             .authorize(AclOperation::Describe, Resource::Topic(&topic.name))
@@ -72,6 +78,7 @@ fn handle(
                 Ok(found) => (ErrorCode::NONE, found),
                 Err(code) => (code, NOTHING),
             };
+
             ListOffsetsPartitionResponse {
                 partition_index: requested.partition_index,
                 error_code,
@@ -81,6 +88,7 @@ fn handle(
                 leader_epoch: if context.version() >= 4 { found.leader_epoch } else { -1 },
             }
         };
+
         let partitions = each(&topic.partitions, response);
         ListOffsetsTopicResponse { name: topic.name.clone(), partitions }
     });
@@ -107,6 +115,7 @@ fn partition_offset(
     if context.version() < first_version(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
+
     let partition = context.broker.partition(topic, requested.partition_index)?;
     let view = partition.view();
     partition.check_leader(requested.current_leader_epoch)?;
@@ -115,6 +124,7 @@ fn partition_offset(
         Reader::Committed => view.last_stable_offset,
         Reader::Uncommitted => view.high_watermark,
     };
+
     // The new leader's high watermark may still be lower than an offset that the previous leader
     // returned (KIP-207).
     let asks_for_start = [EARLIEST, EARLIEST_LOCAL].contains(&requested.timestamp);
@@ -128,6 +138,7 @@ fn partition_offset(
             ErrorCode::LEADER_NOT_AVAILABLE
         });
     }
+
     let found = match requested.timestamp {
         // Return the epoch of the next record.
         LATEST => return Ok(position(bound, partition.leader_epoch())),
@@ -139,11 +150,16 @@ fn partition_offset(
         MAX_TIMESTAMP => view.log.offset_of_max_timestamp(),
         time => view.log.offset_for_timestamp(time),
     };
+
     view.check()?;
     match found {
         Ok(found) => Ok(found.filter(|found| found.offset < bound).unwrap_or(NOTHING)),
         Err(error) => {
-            tracing::error!(partition = %partition.name(), %error, "cannot search the log for a timestamp");
+            tracing::error!(
+                partition = %partition.name(),
+                %error,
+                "cannot search the log for a timestamp"
+            );
             Err(error_code(&error))
         }
     }

@@ -23,6 +23,7 @@ async fn handle(
     if let Some(response) = context.forward(&request, error_response).await {
         return response;
     }
+
     let moving = match context.broker.controller.reassignments().await {
         Ok(moving) => moving,
         Err(error) => {
@@ -33,12 +34,15 @@ async fn handle(
             };
         }
     };
+
     let requested: Option<BTreeSet<(&str, i32)>> =
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
     let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
     for (name, partition_index, state) in moving {
-        if requested.as_ref().is_none_or(|requested| requested.contains(&(&*name, partition_index)))
-        {
+        let is_requested = requested
+            .as_ref()
+            .is_none_or(|requested| requested.contains(&(&*name, partition_index)));
+        if is_requested {
             topics.entry(name).or_default().push(OngoingPartitionReassignment {
                 partition_index,
                 replicas: state.replicas,
@@ -47,6 +51,7 @@ async fn handle(
             });
         }
     }
+
     let topics =
         topics.into_iter().map(|(name, partitions)| OngoingTopicReassignment { name, partitions });
     ListPartitionReassignmentsResponse { topics: topics.collect(), ..Default::default() }

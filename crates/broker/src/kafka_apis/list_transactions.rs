@@ -40,29 +40,35 @@ async fn list(
     request: ListTransactionsRequest,
     rights: &Rights,
 ) -> Result<ListTransactionsResponse, ErrorCode> {
-    let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
-    let pattern = pattern
-        .map(compile_pattern)
-        .transpose()
-        .map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
+    let pattern = match request.transactional_id_pattern.as_deref() {
+        None | Some("") => None,
+        Some(pattern) => {
+            Some(compile_pattern(pattern).map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?)
+        }
+    };
     let states = BTreeSet::from_iter(request.state_filters);
     let producer_ids = BTreeSet::from_iter(request.producer_id_filters);
     let now_ms = context.broker.clock.now_ms();
+
     let is_known = |name: &str| {
         UNUSED_STATES.contains(&name)
             || TransactionStatus::ALL.map(TransactionStatus::name).contains(&name)
     };
     let unknown_state_filters = states.iter().filter(|name| !is_known(name)).cloned().collect();
+
     let listed = context.broker.transactions.list(move |metadata| {
-        (states.is_empty() || states.contains(metadata.status.name()))
-            && (producer_ids.is_empty() || producer_ids.contains(&metadata.producer.id))
-            && (request.duration_filter < 0
-                || now_ms.saturating_sub(metadata.started_at_ms) > request.duration_filter)
+        let has_state = states.is_empty() || states.contains(metadata.status.name());
+        let has_producer = producer_ids.is_empty() || producer_ids.contains(&metadata.producer.id);
+        let is_old_enough = request.duration_filter < 0
+            || now_ms.saturating_sub(metadata.started_at_ms) > request.duration_filter;
+        has_state && has_producer && is_old_enough
     });
     let mut transaction_states = listed.await?;
+
     transaction_states.retain(|state| {
         rights.allows(AclOperation::Describe, Resource::TransactionalId(&state.transactional_id))
     });
+
     if let Some(pattern) = pattern {
         let permit = MATCHING.acquire().await;
         let matching = blocking(move || {
@@ -72,5 +78,6 @@ async fn list(
         });
         transaction_states = matching.await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     }
+
     Ok(ListTransactionsResponse { transaction_states, unknown_state_filters, ..Default::default() })
 }

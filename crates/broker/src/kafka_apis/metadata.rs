@@ -44,6 +44,7 @@ async fn handle(
     {
         topics.retain(|topic| !topic.topic_id.is_zero());
     }
+
     // The snapshot is from before the creation, so that a client which does not ask again fails
     // here as it does on Kafka.
     let snapshot = context.broker.metadata_cache.snapshot();
@@ -52,6 +53,7 @@ async fn handle(
         Some(topics) if create => auto_create(context, topics, &rights).await,
         _ => BTreeMap::new(),
     };
+
     let view = MetadataQuery {
         snapshot: &snapshot,
         listener: &context.session.listener,
@@ -60,10 +62,12 @@ async fn handle(
         rights: &rights,
     };
     let mut response = view.response();
-    for topic in response.topics.iter_mut().filter(|_| !refused.is_empty()) {
-        let error = topic.name.as_deref().and_then(|name| refused.get(name));
-        if let Some(error) =
-            error.filter(|_| topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+
+    // A topic whose automatic creation has failed gets the error of that creation.
+    for topic in &mut response.topics {
+        if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            && let Some(name) = &topic.name
+            && let Some(error) = refused.get(name)
         {
             topic.error_code = *error;
         }
@@ -94,6 +98,7 @@ async fn auto_create(
         };
         names.filter(creatable).take(MAX_AUTO_CREATED).collect()
     };
+
     let mut names = Vec::new();
     let mut refused = BTreeMap::new();
     for name in missing {
@@ -106,6 +111,7 @@ async fn auto_create(
     if names.is_empty() {
         return refused;
     }
+
     let mut responses = create(&context.broker, names).await;
     responses.retain(|(name, code)| {
         if code.is_ok() {
@@ -138,6 +144,7 @@ impl MetadataQuery<'_> {
         );
         let controller =
             self.snapshot.controller_id().filter(|id| self.snapshot.broker(*id).is_some());
+
         MetadataResponse {
             brokers: self.brokers(),
             cluster_id: Some(self.snapshot.cluster_id().to_owned()),
@@ -182,10 +189,12 @@ impl MetadataQuery<'_> {
     }
 
     fn topic(&self, requested: &MetadataRequestTopic) -> MetadataResponseTopic {
-        if self.version < 12 && (!requested.topic_id.is_zero() || requested.name.is_none()) {
+        let is_by_id = !requested.topic_id.is_zero() || requested.name.is_none();
+        if self.version < 12 && is_by_id {
             let name = requested.name.clone().unwrap_or_default();
             return unknown(ErrorCode::INVALID_REQUEST, Some(name), requested.topic_id);
         }
+
         let is_denied = |name: &str| {
             self.rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err()
         };
@@ -198,11 +207,12 @@ impl MetadataQuery<'_> {
                 None => unknown(ErrorCode::UNKNOWN_TOPIC_ID, None, requested.topic_id),
             };
         }
+
         let name = requested.name.clone().unwrap_or_default();
+        if is_denied(&name) {
+            return unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name), Uuid::ZERO);
+        }
         match self.snapshot.topic(&name) {
-            _ if is_denied(&name) => {
-                unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name), Uuid::ZERO)
-            }
             Some(topic) => self.known(topic),
             None => {
                 let code = match validate_topic_name(&name) {
@@ -248,6 +258,7 @@ impl MetadataQuery<'_> {
             Some(_) if self.version >= 6 => ErrorCode::LISTENER_NOT_FOUND,
             _ => ErrorCode::LEADER_NOT_AVAILABLE,
         };
+
         let reachable = |id: &i32| {
             self.snapshot.broker(*id).is_some_and(|broker| broker.endpoint(self.listener).is_some())
         };
@@ -260,6 +271,7 @@ impl MetadataQuery<'_> {
             isr_nodes: partition.isr.clone(),
             offline_replicas: partition.offline_replicas(self.snapshot, self.listener),
         };
+
         // Clients of version 0 fail if they cannot find a broker of the partition in the response.
         if self.version == 0 {
             response.replica_nodes.retain(reachable);
@@ -270,6 +282,7 @@ impl MetadataQuery<'_> {
                 response.error_code = ErrorCode::REPLICA_NOT_AVAILABLE;
             }
         }
+
         response
     }
 }

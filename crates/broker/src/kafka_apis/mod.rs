@@ -264,6 +264,7 @@ impl KafkaApis {
         let row = head.api().and_then(row_of);
         let row =
             row.ok_or_else(|| CloseReason(format!("unsupported API key {}", head.api_key)))?;
+
         let version = head.api_version;
         let versions = row.versions;
         // A client sends ApiVersions before it knows the supported versions, so that API returns an
@@ -277,21 +278,17 @@ impl KafkaApis {
             }
             return Err(CloseReason(reason));
         }
-        let broker = self.broker.clone();
-        let large_requests = self.large_requests.clone();
-        Ok((
-            row,
-            RequestContext {
-                broker,
-                session,
-                api: row.api,
-                head,
-                request_bytes,
-                received_at: Instant::now(),
-                large_requests,
-            },
-            decoder,
-        ))
+
+        let context = RequestContext {
+            broker: self.broker.clone(),
+            session,
+            api: row.api,
+            head,
+            request_bytes,
+            received_at: Instant::now(),
+            large_requests: self.large_requests.clone(),
+        };
+        Ok((row, context, decoder))
     }
 
     /// Starts to handle a request, with its intercept and its quota.
@@ -304,10 +301,12 @@ impl KafkaApis {
         if !row.versions.contains(context.version()) {
             return Box::pin(ready(api_versions::unsupported(&context)));
         }
+
         // Requests of other brokers never wait for clients' requests.
         let is_large = !context.session.is_broker
             && (LargeRequests::is_large(row.api, &mut body)
                 || self.may_have_large_response(row.api));
+
         // Do not record ApiVersions here, because the name of the client's library is known only
         // after this request.
         if row.api == ApiKey::SaslHandshake {
@@ -320,6 +319,7 @@ impl KafkaApis {
         {
             recorder.record_request(row.api);
         }
+
         let request = SelectedRequest {
             broker: self.broker.config.node_id,
             api: row.api,
@@ -332,6 +332,7 @@ impl KafkaApis {
         } else {
             self.broker.faults.intercepts.intercept(&request)
         };
+
         let time_quota = context.quota(QuotaType::Request);
         let mut serving: ActiveRequest = match intercepted {
             // `serve` decodes the request at once, which must happen on the blocking thread, and
@@ -342,6 +343,7 @@ impl KafkaApis {
             None => (row.serve)(context, body),
             Some(intercepted) => Box::pin(intercepted::serve(intercepted, row, context, body)),
         };
+
         if let Some(quota) = time_quota {
             serving = Box::pin(throttling::serve_timed(quota, serving));
         }
@@ -361,11 +363,14 @@ impl KafkaApis {
             | ApiKey::DeleteAcls => true,
             ApiKey::Metadata => {
                 let snapshot = self.broker.metadata_cache.load();
-                let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());
-                let sum = |sum, partitions| {
-                    Some(sum + partitions).filter(|sum| *sum < LARGE_RESPONSE_PARTITIONS)
-                };
-                partitions.try_fold(0, sum).is_none()
+                let mut partitions = 0;
+                for topic in snapshot.topics() {
+                    partitions += topic.partitions().len();
+                    if partitions >= LARGE_RESPONSE_PARTITIONS {
+                        return true;
+                    }
+                }
+                false
             }
             _ => false,
         }
@@ -394,6 +399,7 @@ impl RequestHandler for KafkaApis {
             Ok(opened) => opened,
             Err(reason) => return Box::pin(ready(Err(reason))),
         };
+
         // Until the controller's first UpdateMetadata, this broker would tell a client that no
         // topic exists, and librdkafka then fails its records permanently. Kafka accepts no
         // connection until then. We hold back requests instead, so that a client needs no
@@ -402,6 +408,7 @@ impl RequestHandler for KafkaApis {
         if context.session.is_broker || self.broker.metadata_cache.is_loaded() {
             return self.serve(row, context, body);
         }
+
         Box::pin(async move {
             let loaded = tokio::time::timeout(
                 STARTUP_TIMEOUT,
@@ -501,7 +508,7 @@ impl RequestContext {
     ) -> Vec<Result<T, ControllerError>> {
         let valid: Vec<T> = parts.iter().flatten().cloned().collect();
         let alter = move |settings: &mut DynamicSettings| {
-            valid.iter().for_each(|part| apply(settings, part))
+            valid.iter().for_each(|part| apply(settings, part));
         };
         match self.broker.controller.alter_settings(alter).await {
             Ok(()) => parts,
@@ -524,9 +531,12 @@ impl RequestContext {
     /// its library.
     fn client_activity(&self, library: &str) -> &Arc<ClientActivity> {
         let client_id = self.head.client_id.as_deref().unwrap_or_default();
-        self.session.activity.get_or_init(|| match self.session.is_tool(&self.broker.config) {
-            true => Arc::default(),
-            false => self.broker.faults.clients.connect(client_id, library),
+        self.session.activity.get_or_init(|| {
+            if self.session.is_tool(&self.broker.config) {
+                Arc::default()
+            } else {
+                self.broker.faults.clients.connect(client_id, library)
+            }
         })
     }
 
@@ -536,9 +546,11 @@ impl RequestContext {
         if self.session.is_broker || self.session.is_tool(&self.broker.config) {
             return None;
         }
+
         self.broker.faults.journal.recorder(self.broker.config.node_id, &self.session.trace, || {
-            let (library, version) = self.session.software.get().cloned().unwrap_or_default();
-            ClientName { id: self.head.client_id.clone().unwrap_or_default(), library, version }
+            let software = self.session.software.get().cloned().unwrap_or_default();
+            let id = self.head.client_id.clone().unwrap_or_default();
+            ClientName { id, library: software.name, version: software.version }
         })
     }
 
@@ -550,15 +562,15 @@ impl RequestContext {
 }
 
 /// Maps each part of a request to a part of the response.
-fn each<T, U>(asked: &[T], respond: impl Fn(&T) -> U) -> Vec<U> {
-    asked.iter().map(respond).collect()
+fn each<T, U>(parts: &[T], respond: impl Fn(&T) -> U) -> Vec<U> {
+    parts.iter().map(respond).collect()
 }
 
 /// Removes duplicates from the parts of a request. Otherwise a short request that repeats a name
 /// could get a response a thousand times its size.
-fn distinct<T, K: Ord>(asked: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
+fn distinct<T, K: Ord>(parts: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
     let mut seen = BTreeSet::new();
-    asked.into_iter().filter(move |asked| seen.insert(key(asked)))
+    parts.into_iter().filter(move |part| seen.insert(key(part)))
 }
 
 /// Returns the error code and the error message of a response.

@@ -39,15 +39,12 @@ async fn handle(
         -1 => -1,
         retention_ms => context.broker.clock.now_ms().saturating_add(retention_ms).max(0),
     };
+
     let mut accepted = Vec::new();
     let mut topics = Vec::new();
     for topic in request.topics {
-        let known = known_topic(
-            &context,
-            &rights,
-            &topic.name,
-            (version >= TOPIC_ID_VERSION).then_some(topic.topic_id),
-        );
+        let topic_id = (version >= TOPIC_ID_VERSION).then_some(topic.topic_id);
+        let known = known_topic(&context, &rights, &topic.name, topic_id);
         let partitions = topic.partitions.into_iter().map(|partition| {
             let number = partition.partition_index;
             let offset = OffsetCommitValue {
@@ -60,6 +57,7 @@ async fn handle(
             let error_code = accept_offset(&context, &known, number, offset, &mut accepted);
             OffsetCommitResponsePartition { partition_index: number, error_code }
         });
+
         let partitions = partitions.collect();
         topics.push(OffsetCommitResponseTopic {
             name: topic.name,
@@ -67,6 +65,7 @@ async fn handle(
             partitions,
         });
     }
+
     let committer = MemberInGeneration {
         group_id: request.group_id,
         member_id: request.member_id,
@@ -76,22 +75,23 @@ async fn handle(
     };
 
     let journal_entry = PendingJournalCommit::new(&context, &committer, &accepted);
-    if let Some(recorder) = context.recorder().filter(|_| !committer.member_id.is_empty()) {
-        recorder.record_member(
-            &committer.group_id,
-            &committer.member_id,
-            None,
-            committer.instance_id.is_none(),
-        );
+    if let Some(recorder) = context.recorder()
+        && !committer.member_id.is_empty()
+    {
+        let must_leave = committer.instance_id.is_none();
+        recorder.record_member(&committer.group_id, &committer.member_id, None, must_leave);
     }
+
     let response = context.broker.groups.commit(committer, accepted, None).await;
     Ok(context.reply_later(async move {
-        if let Err(error) = response.receive().await.map(|()| journal_entry.record()) {
-            let error = commit_error(error);
-
-            for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                if is_for_coordinator(partition.error_code) {
-                    partition.error_code = error;
+        match response.receive().await {
+            Ok(()) => journal_entry.record(),
+            Err(error) => {
+                let error = commit_error(error);
+                for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                    if is_for_coordinator(partition.error_code) {
+                        partition.error_code = error;
+                    }
                 }
             }
         }
@@ -198,6 +198,7 @@ pub(super) fn known_topic(
         None => name,
     };
     rights.authorize(AclOperation::Read, Resource::Topic(name))?;
+
     // The coordinator goes by the saved state, and writes no offset for a topic that was deleted
     // there. The metadata cache can be older. If it alone decided, such a commit would succeed
     // without being written.

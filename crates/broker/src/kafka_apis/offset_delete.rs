@@ -24,27 +24,33 @@ async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let cluster = context.broker.registry.cluster_state();
-    let asked: Vec<(String, Vec<i32>)> = request
+    let requested: Vec<(String, Vec<i32>)> = request
         .topics
         .into_iter()
         .map(|topic| {
-            (topic.name, topic.partitions.into_iter().map(|asked| asked.partition_index).collect())
+            (
+                topic.name,
+                topic.partitions.into_iter().map(|partition| partition.partition_index).collect(),
+            )
         })
         .collect();
+
     let is_denied =
         |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
     let denied: BTreeSet<_> =
-        asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
-    let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
+        requested.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
+    let authorized = requested.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
+
     let response = context.broker.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {
-        let allowed = match response.receive().await {
-            Ok(allowed) => allowed,
+        let topic_errors = match response.receive().await {
+            Ok(topic_errors) => topic_errors,
             Err(error_code) => return OffsetDeleteResponse { error_code, ..Default::default() },
         };
-        let topics = asked.into_iter().map(|(name, partitions)| {
+
+        let topics = requested.into_iter().map(|(name, partitions)| {
             let exists = |partition| cluster.partition(&name, partition).is_some();
-            let topic_error = allowed.get(&name).copied().unwrap_or(ErrorCode::NONE);
+            let topic_error = topic_errors.get(&name).copied().unwrap_or(ErrorCode::NONE);
             let partitions =
                 partitions.into_iter().map(|partition_index| OffsetDeleteResponsePartition {
                     partition_index,

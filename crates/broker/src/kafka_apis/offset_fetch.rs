@@ -54,38 +54,53 @@ async fn handle(
     request: OffsetFetchRequest,
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
-    let version = context.version();
-
-    if version >= SEVERAL_GROUPS_VERSION {
-        let mut fetches = Vec::new();
-        for group in distinct(request.groups, |group| group.group_id.clone()) {
-            let requested = |topic| requested_topic(&context, topic);
-            let requested = group.topics.map(|topics| topics.into_iter().map(requested).collect());
-            // Admin clients and classic members send neither a member id nor an epoch.
-            let is_member = group.member_id.is_some() || group.member_epoch >= 0;
-            let member =
-                is_member.then(|| (group.member_id.unwrap_or_default(), group.member_epoch));
-            fetches.push((
-                group.group_id.clone(),
-                start_fetch(&context, &rights, group.group_id, member, requested).await,
-            ));
-        }
-        return Ok(context.reply_later(async move {
-            let mut groups = Vec::with_capacity(fetches.len());
-            for (group_id, fetch) in fetches {
-                let (error_code, topics) = match receive(fetch.response, request.require_stable)
-                    .await
-                {
-                    Ok(offsets) => {
-                        (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets))
-                    }
-                    Err(code) => (code, Vec::new()),
-                };
-                groups.push(OffsetFetchResponseGroup { group_id, topics, error_code });
-            }
-            OffsetFetchResponse { groups, ..Default::default() }
-        }));
+    if context.version() >= SEVERAL_GROUPS_VERSION {
+        Ok(fetch_several_groups(context, request, rights).await)
+    } else {
+        Ok(fetch_one_group(context, request, rights).await)
     }
+}
+
+async fn fetch_several_groups(
+    context: RequestContext,
+    request: OffsetFetchRequest,
+    rights: Rights,
+) -> Reply {
+    let version = context.version();
+    let mut fetches = Vec::new();
+    for group in distinct(request.groups, |group| group.group_id.clone()) {
+        let requested = |topic| requested_topic(&context, topic);
+        let requested = group.topics.map(|topics| topics.into_iter().map(requested).collect());
+
+        // Admin clients and classic members send neither a member id nor an epoch.
+        let is_member = group.member_id.is_some() || group.member_epoch >= 0;
+        let member = is_member.then(|| (group.member_id.unwrap_or_default(), group.member_epoch));
+
+        let fetch = start_fetch(&context, &rights, group.group_id.clone(), member, requested).await;
+        fetches.push((group.group_id, fetch));
+    }
+
+    context.reply_later(async move {
+        let mut groups = Vec::with_capacity(fetches.len());
+        for (group_id, fetch) in fetches {
+            let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
+                Ok(offsets) => {
+                    (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets))
+                }
+                Err(code) => (code, Vec::new()),
+            };
+            groups.push(OffsetFetchResponseGroup { group_id, topics, error_code });
+        }
+        OffsetFetchResponse { groups, ..Default::default() }
+    })
+}
+
+async fn fetch_one_group(
+    context: RequestContext,
+    request: OffsetFetchRequest,
+    rights: Rights,
+) -> Reply {
+    let version = context.version();
     let requested = |topic: OffsetFetchRequestTopic| RequestedTopic {
         topic: Ok(topic.name.clone()),
         name: topic.name,
@@ -94,7 +109,8 @@ async fn handle(
     };
     let requested = request.topics.map(|topics| topics.into_iter().map(requested).collect());
     let fetch = start_fetch(&context, &rights, request.group_id, None, requested).await;
-    Ok(context.reply_later(async move {
+
+    context.reply_later(async move {
         let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
             Ok(offsets) => {
                 (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets))
@@ -104,6 +120,8 @@ async fn handle(
             }
             Err(code) => (code, Vec::new()),
         };
+
+        // The versions with one group have the same fields, but in types of their own.
         let topics = topics.into_iter().map(|topic| {
             let partitions =
                 topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
@@ -116,7 +134,7 @@ async fn handle(
             OffsetFetchResponseTopic { name: topic.name, partitions: partitions.collect() }
         });
         OffsetFetchResponse { topics: topics.collect(), error_code, ..Default::default() }
-    }))
+    })
 }
 
 async fn receive(
@@ -164,6 +182,7 @@ async fn start_fetch(
     if let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Group(&group_id)) {
         return GroupFetch { requested, response: PendingResponse::failed(denied.code()) };
     }
+
     for RequestedTopic { topic, .. } in requested.iter_mut().flatten() {
         if let Ok(name) = topic
             && let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Topic(name))
@@ -171,12 +190,14 @@ async fn start_fetch(
             *topic = Err(denied.code());
         }
     }
+
     let topics = requested.as_ref().map(|requested| {
         let known = requested.iter().filter_map(|requested| {
             Some((requested.topic.clone().ok()?, requested.partitions.clone()))
         });
         known.collect()
     });
+
     GroupFetch {
         requested,
         response: context.broker.groups.offsets(group_id, member, topics).await,
@@ -192,6 +213,7 @@ fn committed(
     offsets: &FetchedOffsets,
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(rights, offsets));
+
     // Group by topic, because a copy of a long name for each partition could take gigabytes.
     let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
@@ -245,6 +267,7 @@ fn offset_of(
             ..none(partition)
         };
     }
+
     match offsets.committed.get(topic).and_then(|partitions| partitions.get(&partition)) {
         Some(committed) => OffsetFetchResponsePartitions {
             partition_index: partition,
@@ -284,6 +307,7 @@ fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchR
             });
         return OffsetFetchResponse { topics, error_code: code, ..Default::default() };
     }
+
     let groups = each(&request.groups, |group| OffsetFetchResponseGroup {
         group_id: group.group_id.clone(),
         topics: Vec::new(),

@@ -44,6 +44,7 @@ fn epoch_end(
         let end = partition.end_offset_for_epoch(requested.leader_epoch);
         view.check().map(|()| end)
     });
+
     let (error_code, (leader_epoch, end_offset)) = match found {
         Ok(end) => (ErrorCode::NONE, end),
         Err(code) => (code, (-1, -1)),

@@ -88,17 +88,15 @@ async fn append(
     let acks = request.acks;
     let version = context.version();
     let wait = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).min(MAX_WAIT);
+
     if let Some(quota) = context.quota(QuotaType::Produce) {
         quota.record(context.request_bytes as f64);
     }
     // Apply the throttle now, because the response may come much later, or never.
     context.throttle_response();
-    let client = context
-        .broker
-        .faults
-        .clients
-        .is_measuring()
-        .then(|| Arc::clone(context.client_activity("")));
+
+    let is_measuring = context.broker.faults.clients.is_measuring();
+    let client = is_measuring.then(|| Arc::clone(context.client_activity("")));
     let appender = RequestAppender {
         broker: context.broker.clone(),
         version,
@@ -108,7 +106,9 @@ async fn append(
         transaction: None,
         waiting: Vec::new(),
     };
+
     let (mut response, waiting) = appender.append_all(&rights).await;
+
     if acks == NO_ACKS {
         context.count(&response);
         return reply_without_acks(&response);
@@ -117,6 +117,7 @@ async fn append(
         add_leader_hints(&mut response, &context);
         return context.reply(response).map(Reply::from);
     }
+
     let deadline = Instant::now() + wait;
     Ok(Reply::Later(Box::pin(async move {
         wait_for_replication(&mut response, waiting, &context, deadline).await;
@@ -128,8 +129,8 @@ async fn append(
 /// Records of an acks=all request that wait for in-sync replicas, with the position of their result
 /// in the response (Kafka: `DelayedProduce`).
 struct DelayedProduce {
-    topic: usize,
-    partition_response: usize,
+    topic_position: usize,
+    partition_position: usize,
     partition: Arc<Partition>,
     appended: Appended,
     receipt: Option<Arc<AcknowledgementStatus>>,
@@ -148,9 +149,11 @@ async fn wait_for_replication(
     let register =
         |(index, delayed): (usize, &DelayedProduce)| delayed.partition.register(&waiter, index);
     let _registrations: Vec<_> = waiting.iter().enumerate().map(register).collect();
+
     let mut changed: Vec<usize> = (0..waiting.len()).collect();
     let mut waiting: Vec<_> = waiting.into_iter().map(Some).collect();
-    let mut left = waiting.len();
+    let mut pending = waiting.len();
+
     loop {
         for index in changed {
             let Some(delayed) = &waiting[index] else { continue };
@@ -161,14 +164,16 @@ async fn wait_for_replication(
                 fail_partition(response, delayed, code);
             }
             waiting[index] = None;
-            left -= 1;
+            pending -= 1;
         }
-        if left == 0 {
+        if pending == 0 {
             return;
         }
-        let woken = match context.broker.replica_manager.is_stopping() {
-            true => None,
-            false => timeout_at(deadline, waiter.wait_for_changes()).await.ok(),
+
+        let woken = if context.broker.replica_manager.is_stopping() {
+            None
+        } else {
+            timeout_at(deadline, waiter.wait_for_changes()).await.ok()
         };
         let Some(woken) = woken else {
             for delayed in waiting.iter().flatten() {
@@ -184,11 +189,11 @@ fn fail_partition(response: &mut ProduceResponse, delayed: &DelayedProduce, code
     if let Some(receipt) = &delayed.receipt {
         receipt.fail();
     }
-    let topic = response.responses.get_mut(delayed.topic);
-    if let Some(partition_response) =
-        topic.and_then(|topic| topic.partition_responses.get_mut(delayed.partition_response))
+
+    if let Some(topic) = response.responses.get_mut(delayed.topic_position)
+        && let Some(partition) = topic.partition_responses.get_mut(delayed.partition_position)
     {
-        *partition_response = self::to_response(partition_response.index, Err(&code.into()));
+        *partition = to_response(partition.index, Err(&code.into()));
     }
 }
 
@@ -197,20 +202,24 @@ fn add_leader_hints(response: &mut ProduceResponse, context: &RequestContext) {
     if context.version() < LEADER_HINT_VERSION {
         return;
     }
+
     let mut hints = LeaderHints::new(context);
     for topic in &mut response.responses {
-        let name = || match context.version() < TOPIC_ID_VERSION {
-            true => Some(topic.name.as_str().into()),
-            false => context.topic_name(topic.topic_id).ok(),
+        let name = || {
+            if context.version() < TOPIC_ID_VERSION {
+                Some(topic.name.as_str().into())
+            } else {
+                context.topic_name(topic.topic_id).ok()
+            }
         };
-        for partition_response in &mut topic.partition_responses {
-            if let Some((leader_id, leader_epoch)) =
-                hints.leader(partition_response.error_code, name, partition_response.index)
-            {
-                partition_response.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+        for partition in &mut topic.partition_responses {
+            if let Some(leader) = hints.leader(partition.error_code, name, partition.index) {
+                partition.current_leader =
+                    LeaderIdAndEpoch { leader_id: leader.id, leader_epoch: leader.epoch };
             }
         }
     }
+
     response.node_endpoints = hints.endpoints(|node_id, at| NodeEndpoint {
         node_id,
         host: at.host,
@@ -221,16 +230,17 @@ fn add_leader_hints(response: &mut ProduceResponse, context: &RequestContext) {
 
 /// With acks=0 there is no response. The only way to report an error is to close the connection.
 fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> {
-    let partitions = response.responses.iter().flat_map(|topic| {
-        topic.partition_responses.iter().map(move |partition| (&topic.name, partition))
-    });
-    match partitions.into_iter().find(|(_, partition)| !partition.error_code.is_ok()) {
-        None => Ok(Reply::Now(None)),
-        Some((topic, failed)) => Err(CloseReason(format!(
-            "a produce request with acks=0 failed for {topic}-{}: {}",
-            failed.index, failed.error_code
-        ))),
+    for topic in &response.responses {
+        if let Some(failed) =
+            topic.partition_responses.iter().find(|partition| !partition.error_code.is_ok())
+        {
+            return Err(CloseReason(format!(
+                "a produce request with acks=0 failed for {}-{}: {}",
+                topic.name, failed.index, failed.error_code
+            )));
+        }
     }
+    Ok(Reply::Now(None))
 }
 
 /// Appends the records of one request, partition by partition.
@@ -248,11 +258,8 @@ impl RequestAppender {
     async fn append_all(mut self, rights: &Rights) -> (ProduceResponse, Vec<DelayedProduce>) {
         if let Err(code) = self.authorize_transaction(rights) {
             let mut response = error_response(&self.request, code);
-            if let Some(first) = response
-                .responses
-                .iter_mut()
-                .find_map(|topic| topic.partition_responses.first_mut())
-            {
+            let mut topics = response.responses.iter_mut();
+            if let Some(first) = topics.find_map(|topic| topic.partition_responses.first_mut()) {
                 first.error_message = Some(
                     "A transactional batch needs a transactional id with the WRITE permission."
                         .to_owned(),
@@ -260,6 +267,7 @@ impl RequestAppender {
             }
             return (response, Vec::new());
         }
+
         let topics = std::mem::take(&mut self.request.topic_data);
         if let Some(id) = &self.request.transactional_id {
             let batches = topics
@@ -268,11 +276,11 @@ impl RequestAppender {
                 .flatten()
                 .collect();
             // Boxed, so that the future of other requests stays small.
-            self.transaction = Some(
-                Box::pin(TransactionalBatches::verify(&self.broker, id, self.version, batches))
-                    .await,
-            );
+            let verified =
+                Box::pin(TransactionalBatches::verify(&self.broker, id, self.version, batches));
+            self.transaction = Some(verified.await);
         }
+
         let mut responses = Vec::with_capacity(topics.len());
         for (number, topic) in topics.into_iter().enumerate() {
             responses.push(self.append_topic(number, topic, rights).await);
@@ -290,6 +298,7 @@ impl RequestAppender {
                 header.attributes.is_transactional() && header.size_in_bytes() <= records.len()
             })
         };
+
         if partitions.flat_map(|data| &data.records).any(is_transactional) {
             let id = self.request.transactional_id.as_ref();
             let id = id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
@@ -308,10 +317,9 @@ impl RequestAppender {
         let name = self.authorize(rights, &name).ok()?;
         let batches = topic.partition_data.iter().filter_map(|data| {
             let records = data.records.as_ref()?;
-            Some((
-                self.find_partition(name, topic.topic_id, data.index, records).ok()?,
-                BatchHeader::parse(records).ok()?,
-            ))
+            let partition = self.find_partition(name, topic.topic_id, data.index, records).ok()?;
+            let header = BatchHeader::parse(records).ok()?;
+            Some((partition, header))
         });
         Some(batches.collect())
     }
@@ -327,12 +335,15 @@ impl RequestAppender {
             .as_deref()
             .map_err(|code| (*code).into())
             .and_then(|name| self.authorize(rights, name));
+
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in topic.partition_data {
-            let header = self
-                .recorder
-                .as_ref()
-                .and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
+            // The journal needs the header after the append, which consumes the records.
+            let header = match (&self.recorder, &data.records) {
+                (Some(_), Some(records)) => BatchHeader::parse(records).ok(),
+                _ => None,
+            };
+
             let result = match &name {
                 _ if data.records.as_ref().is_some_and(has_impossible_header) => {
                     Err(AppendRejection::new(
@@ -348,27 +359,30 @@ impl RequestAppender {
                 Err(rejection) if partition_responses.is_empty() => Err(rejection.clone()),
                 Err(rejection) => Err(AppendRejection::from(rejection.code)),
             };
-            let receipt = header.zip(name.as_ref().ok()).and_then(|(header, name)| {
-                self.record_in_journal(name.name(), data.index, &header, &result)
-            });
+
+            let receipt = match (header, &name) {
+                (Some(header), Ok(name)) => {
+                    self.record_in_journal(name.name(), data.index, &header, &result)
+                }
+                _ => None,
+            };
             partition_responses
                 .push(to_response(data.index, result.as_ref().map(|(_, appended)| appended)));
-            match result {
-                Ok((partition, appended))
-                    if self.request.acks == ALL_ACKS
-                        && partition.check_enough_replicas(&appended) != Some(Ok(())) =>
-                {
-                    self.waiting.push(DelayedProduce {
-                        topic: number,
-                        partition_response: partition_responses.len() - 1,
-                        partition,
-                        appended,
-                        receipt,
-                    });
-                }
-                Ok(_) | Err(_) => {}
+
+            if let Ok((partition, appended)) = result
+                && self.request.acks == ALL_ACKS
+                && partition.check_enough_replicas(&appended) != Some(Ok(()))
+            {
+                self.waiting.push(DelayedProduce {
+                    topic_position: number,
+                    partition_position: partition_responses.len() - 1,
+                    partition,
+                    appended,
+                    receipt,
+                });
             }
         }
+
         TopicProduceResponse { name: topic.name, topic_id: topic.topic_id, partition_responses }
     }
 
@@ -431,6 +445,7 @@ impl RequestAppender {
         if self.version < TOPIC_ID_VERSION {
             return Ok(topic.name.as_str().into());
         }
+
         let snapshot = self.broker.metadata_cache.load();
         snapshot
             .topic_by_id(topic.topic_id)
@@ -450,10 +465,11 @@ impl RequestAppender {
         let header = only_batch_header(&records)?;
         // As in Kafka, bytes after the batch are ignored if they are too few for another one.
         records.truncate(header.size_in_bytes());
-        let check = self
-            .transaction
-            .as_ref()
-            .map_or(Ok(None), |batches| batches.check_for(&partition, &records))?;
+
+        let check = match &self.transaction {
+            Some(batches) => batches.check_for(&partition, &records)?,
+            None => None,
+        };
         self.check_acks()?;
         if header.base_offset != 0 {
             return Err(AppendRejection::new(
@@ -461,6 +477,7 @@ impl RequestAppender {
                 "The base offset of a produced batch must be 0.",
             ));
         }
+
         let append = LeaderAppend {
             check,
             records,
@@ -481,22 +498,26 @@ impl RequestAppender {
                     ..rejection
                 },
             })?;
-        if let Some(client) = &self.client {
-            let records = appended.info.last_offset.abs_diff(appended.info.first_offset) + 1;
-            client.record_append(topic.name(), index, records, Instant::now());
-        }
-        let info = appended.info;
-        if !info.duplicate {
-            self.broker.counters.topics.record(
-                partition.topic_id(),
-                &self.broker.metadata_cache,
-                |traffic| {
-                    traffic.messages_in += info.last_offset.abs_diff(info.first_offset) + 1;
-                    traffic.bytes_in += info.size_in_bytes as u64;
-                },
-            );
-        }
+
+        self.count_append(topic.name(), index, &partition, &appended);
         Ok((partition, appended))
+    }
+
+    /// Adds an append to the activity of the client and to the traffic of the topic.
+    fn count_append(&self, topic: &str, index: i32, partition: &Partition, appended: &Appended) {
+        let info = &appended.info;
+        let records = info.last_offset.abs_diff(info.first_offset) + 1;
+        if let Some(client) = &self.client {
+            client.record_append(topic, index, records, Instant::now());
+        }
+
+        if !info.duplicate {
+            let metadata = &self.broker.metadata_cache;
+            self.broker.counters.topics.record(partition.topic_id(), metadata, |traffic| {
+                traffic.messages_in += records;
+                traffic.bytes_in += info.size_in_bytes as u64;
+            });
+        }
     }
 
     /// Returns the partition, if the request may write these records to it.
@@ -507,10 +528,12 @@ impl RequestAppender {
         index: i32,
         records: &Bytes,
     ) -> Result<Arc<Partition>, AppendRejection> {
-        let partition = match self.version < TOPIC_ID_VERSION {
-            true => self.broker.partition(topic, index),
-            false => self.broker.partition_of(topic, topic_id, index),
+        let partition = if self.version < TOPIC_ID_VERSION {
+            self.broker.partition(topic, index)
+        } else {
+            self.broker.partition_of(topic, topic_id, index)
         };
+
         // The order of these checks is Kafka's.
         if let Err(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = partition
             && !is_internal_topic(topic.name())
@@ -525,7 +548,12 @@ impl RequestAppender {
         if self.broker.faults.intercepts.partitions.get(topic.name(), index).is_leaderless {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
-        Ok(partition.or_else(|code| self.check_acks().and(Err(code)))?)
+
+        // An invalid `acks` takes precedence over the other errors of the lookup.
+        if partition.is_err() {
+            self.check_acks()?;
+        }
+        Ok(partition?)
     }
 
     fn check_acks(&self) -> Result<(), ErrorCode> {
@@ -554,9 +582,11 @@ impl RequestAppender {
 /// Whether a batch has a length or a format that no batch can have. Kafka notices that before it
 /// looks at the topic.
 fn has_impossible_header(records: &Bytes) -> bool {
+    // All formats have the length at byte 8, and the magic byte at 16.
     let length = records.get(8..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes);
-    length.is_some_and(|length| length < MIN_BATCH_LENGTH)
-        || records.get(16).is_some_and(|magic| *magic > 2)
+    let is_too_short = length.is_some_and(|length| length < MIN_BATCH_LENGTH);
+    let is_unknown_format = records.get(16).is_some_and(|magic| *magic > 2);
+    is_too_short || is_unknown_format
 }
 
 /// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for
@@ -642,6 +672,7 @@ impl TransactionalBatches {
             .into_iter()
             .map(|(partition, header)| (partition, header.base_sequence))
             .collect();
+
         let verification = Verification {
             broker,
             transactional_id,
@@ -661,19 +692,17 @@ impl TransactionalBatches {
         let Some(producer) = BatchHeader::parse(records).ok().as_ref().and_then(producer_of) else {
             return Ok(None);
         };
+
         if producer != self.producer {
             return refuse(
                 ErrorCode::INVALID_RECORD,
                 "All transactional batches of a request need the same producer id and epoch.",
             );
         }
+
         // A partition is missing if this broker got it during the verification.
-        match self
-            .verified
-            .get(partition.name())
-            .copied()
-            .unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
-        {
+        let verified = self.verified.get(partition.name()).copied();
+        match verified.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)) {
             Err(code @ ErrorCode::TRANSACTION_ABORTABLE) => {
                 let code = if self.version < ABORTABLE_VERSION {
                     ErrorCode::INVALID_TXN_STATE

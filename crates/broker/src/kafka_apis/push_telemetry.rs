@@ -24,27 +24,31 @@ fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(
     let broker = &context.broker;
     let receiver =
         broker.config.telemetry_receiver.as_ref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
+
     let subscription = subscription_of(context, request.client_instance_id);
     let codec = broker.counters.clients.lock().push(
         request,
         &subscription,
         broker.replica_manager.now(),
     )?;
-    let mut payload = Vec::new();
+
     let limit = broker.config.telemetry_max_bytes;
     if request.metrics.len() > limit {
         return Err(ErrorCode::TELEMETRY_TOO_LARGE);
     }
+    let mut payload = Vec::new();
     if !request.metrics.is_empty() {
         decompress(codec, &request.metrics, limit, &mut payload).map_err(|error| match error {
             RecordsError::InflatesPast { .. } => ErrorCode::TELEMETRY_TOO_LARGE,
             _ => ErrorCode::INVALID_RECORD,
         })?;
     }
+
     // This API needs no ACL, so only a subscription lets a client reach the receiver.
     if subscription.metrics.is_empty() {
         return Ok(());
     }
+
     receiver.0(ClientTelemetry {
         client_instance_id: request.client_instance_id,
         client_id: context.head.client_id.clone().unwrap_or_default(),

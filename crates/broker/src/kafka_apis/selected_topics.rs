@@ -22,40 +22,44 @@ pub(crate) const APIS_WITH_TOPICS: [ApiKey; 6] = [
 /// handler reports.
 pub(super) fn names_topic(context: &RequestContext, body: &Decoder, topic: &str) -> bool {
     let topic_id = context.broker.metadata_cache.load().topic(topic).map(|topic| topic.id);
-    let is_it = |name: &str, id: Uuid| name == topic || Some(id) == topic_id;
-    any_topic(context.api, context.version(), &mut body.clone(), &is_it).unwrap_or(false)
+    let is_selected = |name: &str, id: Uuid| name == topic || Some(id) == topic_id;
+    any_topic(context.api, context.version(), &mut body.clone(), &is_selected).unwrap_or(false)
 }
 
 fn any_topic(
     api: ApiKey,
     version: i16,
     body: &mut Decoder,
-    is_it: &dyn Fn(&str, Uuid) -> bool,
+    is_selected: &dyn Fn(&str, Uuid) -> bool,
 ) -> Result<bool, DecodeError> {
     Ok(match api {
-        ApiKey::Produce => ProduceRequest::decode(body, version)?
-            .topic_data
-            .iter()
-            .any(|t| is_it(&t.name, t.topic_id)),
-        ApiKey::Fetch => {
-            FetchRequest::decode(body, version)?.topics.iter().any(|t| is_it(&t.topic, t.topic_id))
+        ApiKey::Produce => {
+            let topics = ProduceRequest::decode(body, version)?.topic_data;
+            topics.iter().any(|topic| is_selected(&topic.name, topic.topic_id))
         }
-        ApiKey::ListOffsets => ListOffsetsRequest::decode(body, version)?
-            .topics
-            .iter()
-            .any(|t| is_it(&t.name, Uuid::ZERO)),
-        // No list means all topics.
-        ApiKey::Metadata => MetadataRequest::decode(body, version)?.topics.is_none_or(|topics| {
-            topics.iter().any(|t| is_it(t.name.as_deref().unwrap_or_default(), t.topic_id))
-        }),
-        ApiKey::OffsetCommit => OffsetCommitRequest::decode(body, version)?
-            .topics
-            .iter()
-            .any(|t| is_it(&t.name, t.topic_id)),
-        ApiKey::TxnOffsetCommit => TxnOffsetCommitRequest::decode(body, version)?
-            .topics
-            .iter()
-            .any(|t| is_it(&t.name, t.topic_id)),
+        ApiKey::Fetch => {
+            let topics = FetchRequest::decode(body, version)?.topics;
+            topics.iter().any(|topic| is_selected(&topic.topic, topic.topic_id))
+        }
+        ApiKey::ListOffsets => {
+            let topics = ListOffsetsRequest::decode(body, version)?.topics;
+            topics.iter().any(|topic| is_selected(&topic.name, Uuid::ZERO))
+        }
+        ApiKey::Metadata => match MetadataRequest::decode(body, version)?.topics {
+            Some(topics) => topics.iter().any(|topic| {
+                is_selected(topic.name.as_deref().unwrap_or_default(), topic.topic_id)
+            }),
+            // No list means all topics.
+            None => true,
+        },
+        ApiKey::OffsetCommit => {
+            let topics = OffsetCommitRequest::decode(body, version)?.topics;
+            topics.iter().any(|topic| is_selected(&topic.name, topic.topic_id))
+        }
+        ApiKey::TxnOffsetCommit => {
+            let topics = TxnOffsetCommitRequest::decode(body, version)?.topics;
+            topics.iter().any(|topic| is_selected(&topic.name, topic.topic_id))
+        }
         _ => false,
     })
 }

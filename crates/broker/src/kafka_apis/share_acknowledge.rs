@@ -39,15 +39,18 @@ async fn respond(
     mut request: ShareSessionRequest,
 ) -> ShareAcknowledgeResponse {
     let results = request.wait_until_saved(context).await;
+
     let mut hints = LeaderHints::new(context);
     let responses = hints.by_topic(
         results,
         |code| [*code],
-        |partition_index, error_code, (leader_id, leader_epoch)| {
-            let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+        |partition_index, error_code, leader| {
+            let current_leader =
+                LeaderIdAndEpoch { leader_id: leader.id, leader_epoch: leader.epoch };
             PartitionData { partition_index, error_code, error_message: None, current_leader }
         },
     );
+
     ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms: request.lock_timeout_ms(),
         responses: responses

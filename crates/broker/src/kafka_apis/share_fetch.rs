@@ -69,9 +69,8 @@ fn begin(
         acknowledgements!(request).filter(|(_, batches)| batches.len() > 0).peekable();
     let has_limits =
         [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records] != [0; 4];
-    if (epoch == OPENING_EPOCH && acknowledged.peek().is_some())
-        || (request.is_renew_ack && has_limits)
-    {
+    let acknowledges_in_new_session = epoch == OPENING_EPOCH && acknowledged.peek().is_some();
+    if acknowledges_in_new_session || (request.is_renew_ack && has_limits) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
 
@@ -82,22 +81,17 @@ fn begin(
         epoch,
     )?;
     begun.acknowledge(context, acknowledged, request.is_renew_ack);
+
     let forgotten = request
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|number| (topic.topic_id, *number)));
     let fetched =
         begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten);
+
     let existing = || {
-        context
-            .broker
-            .configs
-            .load()
-            .cluster
-            .topics
-            .values()
-            .map(|topic| topic.partitions.len())
-            .sum::<usize>()
+        let configs = context.broker.configs.load();
+        configs.cluster.topics.values().map(|topic| topic.partitions.len()).sum::<usize>()
     };
     if fetched > MAX_UNKNOWN_PARTITIONS
         && !request.topics.is_empty()
@@ -106,6 +100,7 @@ fn begin(
         context.broker.shares.close_session(&begun.session);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
     }
+
     // Kafka reads the mode after it has updated the session, and has no better code for an unknown
     // one.
     if !(0..=RECORD_LIMIT).contains(&request.share_acquire_mode) {
@@ -121,6 +116,7 @@ async fn respond(
     deadline: Instant,
 ) -> Result<(Frame, Option<MemoryReservation>), CloseReason> {
     let saved = begun.wait_until_saved(&context).await;
+
     let quota = context.quota(QuotaType::Fetch);
     let burst = quota.as_ref().map_or(usize::MAX, |quota| quota.burst() as usize);
     let reader = ShareReader {
@@ -138,31 +134,27 @@ async fn respond(
     };
     let mut fetch =
         WaitingShareFetch { context: &context, begun: &begun, reader, results: BTreeMap::new() };
+
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
     let wants_records = request.max_records > 0 && request.max_bytes > 0;
     if throttle_time_ms == 0 && wants_records && request.share_session_epoch != FINAL_EPOCH {
-        fetch
-            .run(
-                request.share_session_epoch,
-                u64::try_from(request.min_bytes).unwrap_or(0),
-                deadline,
-            )
-            .await;
+        let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0);
+        fetch.run(request.share_session_epoch, min_bytes, deadline).await;
     }
+
     for (key, code) in saved {
         fetch.results.entry(key).or_default().acknowledge_error_code = code;
     }
+
     let mut hints = LeaderHints::new(&context);
     let errors = |data: &PartitionData| [data.error_code, data.acknowledge_error_code];
-    let topics = hints.by_topic(
-        fetch.results,
-        errors,
-        |partition_index, data, (leader_id, leader_epoch)| PartitionData {
+    let topics =
+        hints.by_topic(fetch.results, errors, |partition_index, data, leader| PartitionData {
             partition_index,
-            current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
+            current_leader: LeaderIdAndEpoch { leader_id: leader.id, leader_epoch: leader.epoch },
             ..data
-        },
-    );
+        });
+
     let frame = context.reply(ShareFetchResponse {
         throttle_time_ms,
         acquisition_lock_timeout_ms: begun.lock_timeout_ms(),
@@ -178,6 +170,7 @@ async fn respond(
         }),
         ..Default::default()
     })?;
+
     if let Some(quota) = quota {
         quota.record(frame.len() as f64);
     }
@@ -200,12 +193,12 @@ impl WaitingShareFetch<'_> {
             let ready = self.find_ready();
             let is_last =
                 Instant::now() >= deadline || session.epoch() != epoch || !self.results.is_empty();
-            let can_continue =
-                (is_last || min_bytes <= 1 || self.estimate_bytes(&ready) >= min_bytes)
-                    && self.read(ready).await;
+            let should_read = is_last || min_bytes <= 1 || self.estimate_bytes(&ready) >= min_bytes;
+            let can_continue = should_read && self.read(ready).await;
             if is_last || !self.results.is_empty() {
                 return;
             }
+
             if !can_continue {
                 tokio::select! {
                     biased;
@@ -232,6 +225,7 @@ impl WaitingShareFetch<'_> {
                 Ok(share) => ready.extend(share),
                 Err(error) => self.fail(key, error),
             }
+
             if ready.len() as i64 >= self.reader.limit.max_records {
                 break;
             }
@@ -255,9 +249,13 @@ impl WaitingShareFetch<'_> {
             let key = (share.key.topic_id, share.key.partition);
             match self.reader.read(&share).await {
                 Ok(ShareRead::Acquired(records, acquired_records)) => {
-                    broker.counters.topics.record(key.0, &broker.metadata_cache, |traffic| {
-                        traffic.bytes_out += records.len() as u64;
-                    });
+                    broker.counters.topics.record(
+                        share.key.topic_id,
+                        &broker.metadata_cache,
+                        |traffic| {
+                            traffic.bytes_out += records.len() as u64;
+                        },
+                    );
                     self.results.insert(
                         key,
                         PartitionData { records, acquired_records, ..Default::default() },
@@ -270,6 +268,7 @@ impl WaitingShareFetch<'_> {
                 Ok(ShareRead::Nothing) => {}
                 Err(error) => self.fail(key, error),
             }
+
             if self.reader.is_full() {
                 break;
             }

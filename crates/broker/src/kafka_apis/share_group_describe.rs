@@ -39,11 +39,13 @@ async fn describe(
 ) -> Result<DescribedGroup, ErrorCode> {
     rights.authorize(AclOperation::Describe, Resource::Group(id))?;
     check_group(context, id)?;
+
     let response = context
         .broker
         .groups
         .submit_to_share_group(id, |context, id| Ok(share_members::describe(context, id)));
     let group = response.await.receive().await?;
+
     // Members are assigned only topics to which they subscribe.
     for name in group.members.iter().flat_map(|member| &member.subscribed_topic_names) {
         rights.authorize(AclOperation::Describe, Resource::Topic(name))?;

@@ -27,6 +27,7 @@ async fn handle(
         error_message,
         ..Default::default()
     };
+
     if let Err(code) = context.broker.shares.check_enabled() {
         return failed(code, None);
     }
@@ -41,6 +42,7 @@ async fn handle(
             return failed(denied.code(), Some(denied.to_string()));
         }
     }
+
     submit(context, request).await.unwrap_or_else(|code| failed(code, None))
 }
 
@@ -61,6 +63,7 @@ async fn submit(
         Ok(share_members::heartbeat(context, &heartbeat))
     });
     let (response, change) = pending_response.await.receive().await?;
+
     if let Some(change) = change {
         context.broker.request_tasks.spawn(async move {
             let _repeated_by_next_heartbeat = apply_state_change(&broker, &group_id, change).await;

@@ -11,14 +11,26 @@ use milena_protocol::messages::{
 use super::{ApiRow, RequestContext, row};
 use crate::coordinator::share::{StateOperation, StateRequest, submit_state_request};
 
-pub(super) const INITIALIZE: ApiRow = row!(InitializeShareGroupStateRequest, 0..=1, waits, [ClusterAction on cluster], error_response);
+pub(super) const INITIALIZE: ApiRow = row!(
+    InitializeShareGroupStateRequest,
+    0..=1,
+    waits,
+    [ClusterAction on cluster],
+    error_response
+);
 pub(super) const READ: ApiRow =
     row!(ReadShareGroupStateRequest, 0..=1, waits, [ClusterAction on cluster], error_response);
 pub(super) const WRITE: ApiRow =
     row!(WriteShareGroupStateRequest, 0..=1, waits, [ClusterAction on cluster], error_response);
 pub(super) const DELETE: ApiRow =
     row!(DeleteShareGroupStateRequest, 0..=1, waits, [ClusterAction on cluster], error_response);
-pub(super) const READ_SUMMARY: ApiRow = row!(ReadShareGroupStateSummaryRequest, 0..=1, waits, [ClusterAction on cluster], error_response);
+pub(super) const READ_SUMMARY: ApiRow = row!(
+    ReadShareGroupStateSummaryRequest,
+    0..=1,
+    waits,
+    [ClusterAction on cluster],
+    error_response
+);
 
 async fn handle<R: StateOperation>(context: &RequestContext, request: R) -> R::Response {
     R::to_response(submit_state_request(&context.broker.share_coordinator, &request).await)

@@ -84,22 +84,28 @@ impl ShareSessionRequest {
     ) -> Result<Self, ErrorCode> {
         let shares = &context.broker.shares;
         shares.check_enabled()?;
-        let key = group_and_member.filter(|(_, member)| is_valid_member_id(member));
-        let key = key.ok_or(ErrorCode::INVALID_REQUEST)?;
-        rights.authorize(AclOperation::Read, Resource::Group(&key.0))?;
+        let key = match group_and_member {
+            Some((group, member)) if is_valid_member_id(&member) => {
+                rights.authorize(AclOperation::Read, Resource::Group(&group))?;
+                (group, member)
+            }
+            _ => return Err(ErrorCode::INVALID_REQUEST),
+        };
+
         let session = match epoch {
             OPENING_EPOCH if context.api == ApiKey::ShareAcknowledge => {
-                Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH)
+                return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
             }
             OPENING_EPOCH => {
                 let permit = Arc::clone(&context.session.share_sessions).try_acquire_owned();
                 let permit = permit.or(Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED))?;
-                shares
-                    .open_session(key)
-                    .inspect(|session| close_with_connection(context, Arc::clone(session), permit))
+                let session = shares.open_session(key)?;
+                close_with_connection(context, Arc::clone(&session), permit);
+                session
             }
-            _ => shares.continue_session(&key, epoch),
-        }?;
+            _ => shares.continue_session(&key, epoch)?,
+        };
+
         Ok(Self {
             settings: shares.settings(&session.group_id),
             session,
@@ -118,7 +124,8 @@ impl ShareSessionRequest {
         let name = context.topic_name(id)?;
         let topic = self.rights.authorize(AclOperation::Read, Resource::Topic(&name))?;
         let log = context.broker.partition_of(topic, id, number)?;
-        log.check_leader(-1).and(Ok(log))
+        log.check_leader(-1)?;
+        Ok(log)
     }
 
     /// Applies the acknowledgements. Then closes the session if this is its last request.
@@ -131,14 +138,16 @@ impl ShareSessionRequest {
         // A partition that is listed twice still gets one result.
         let mut merged = BTreeMap::<_, Vec<B>>::new();
         partitions.for_each(|(key, batches)| merged.entry(key).or_default().push(batches));
-        for (key, batches) in merged {
-            let applied = context.topic_name(key.0).and_then(|_| {
+
+        for (key @ (topic_id, _), batches) in merged {
+            let applied = context.topic_name(topic_id).and_then(|_| {
                 let ranges = AcknowledgedRanges::parse(batches.into_iter().flatten(), may_renew)?;
                 self.find_log(context, key)?;
                 self.session.acknowledge(key, &ranges, &self.settings)
             });
             self.acknowledged.insert(key, applied);
         }
+
         if self.epoch == FINAL_EPOCH {
             context.broker.shares.close_session(&self.session);
         }

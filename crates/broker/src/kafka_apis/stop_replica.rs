@@ -17,22 +17,23 @@ pub(super) const API: ApiRow = row!(
 
 async fn handle(context: &RequestContext, request: StopReplicaRequest) -> StopReplicaResponse {
     let (stamp, request) = stop_replica(request);
-    match context.handle_control_request(move |handler| handler.stop_replica(stamp, &request)).await
-    {
-        Ok(outcomes) => StopReplicaResponse {
-            partition_errors: outcomes
-                .into_iter()
-                .flat_map(|TopicOutcomes { topic, partitions }| {
-                    let error = move |(partition_index, error_code)| StopReplicaPartitionError {
-                        topic_name: topic.to_string(),
-                        partition_index,
-                        error_code,
-                    };
-                    partitions.into_iter().map(error)
-                })
-                .collect(),
-            ..Default::default()
-        },
-        Err(error_code) => StopReplicaResponse { error_code, ..Default::default() },
+    let handled =
+        context.handle_control_request(move |handler| handler.stop_replica(stamp, &request));
+    let outcomes = match handled.await {
+        Ok(outcomes) => outcomes,
+        Err(error_code) => return StopReplicaResponse { error_code, ..Default::default() },
+    };
+
+    let mut partition_errors = Vec::new();
+    for TopicOutcomes { topic, partitions } in outcomes {
+        for (partition_index, error_code) in partitions {
+            let topic_name = topic.to_string();
+            partition_errors.push(StopReplicaPartitionError {
+                topic_name,
+                partition_index,
+                error_code,
+            });
+        }
     }
+    StopReplicaResponse { partition_errors, ..Default::default() }
 }

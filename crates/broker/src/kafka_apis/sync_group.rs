@@ -21,6 +21,7 @@ async fn handle(context: RequestContext, request: SyncGroupRequest) -> Result<Re
             .reply(SyncGroupResponse { error_code, ..Default::default() })
             .map(Reply::from);
     }
+
     let sync = SyncGroup {
         group_id: request.group_id,
         member_id: request.member_id,
@@ -34,6 +35,7 @@ async fn handle(context: RequestContext, request: SyncGroupRequest) -> Result<Re
             .map(|given| (given.member_id, given.assignment))
             .collect(),
     };
+
     let response = context.broker.groups.sync(sync).await;
     Ok(context.reply_later(async move {
         match response.receive().await {

@@ -52,9 +52,11 @@ impl RequestContext {
         // typo.
         let is_possible =
             self.api == ApiKey::DeleteTopics || partitions <= MAX_PARTITIONS_PER_REQUEST;
-        let quota =
-            self.quota(QuotaType::ControllerMutation).filter(|_| partitions > 0 && is_possible);
-        let Some(quota) = quota else { return Ok(()) };
+        if partitions == 0 || !is_possible {
+            return Ok(());
+        }
+        let Some(quota) = self.quota(QuotaType::ControllerMutation) else { return Ok(()) };
+
         let is_only_throttled = matches!(
             (self.api, self.version()),
             (ApiKey::CreateTopics, ..6)
@@ -67,6 +69,7 @@ impl RequestContext {
                 format!("The quota controller_mutation_rate is exceeded: try again in {wait:?}.");
             return refuse(ErrorCode::THROTTLING_QUOTA_EXCEEDED, message);
         }
+
         quota.record(partitions as f64);
         Ok(())
     }

@@ -37,15 +37,12 @@ async fn handle(
     if let Err(denied) = rights.authorize(AclOperation::Read, Resource::Group(&request.group_id)) {
         return error_response(&request, denied.code());
     }
+
     let mut response = error_response(&request, ErrorCode::NONE);
     let mut accepted = Vec::new();
     for (topic, results) in request.topics.drain(..).zip(&mut response.topics) {
-        let known = known_topic(
-            context,
-            &rights,
-            &topic.name,
-            (context.version() >= TOPIC_ID_VERSION).then_some(topic.topic_id),
-        );
+        let topic_id = (context.version() >= TOPIC_ID_VERSION).then_some(topic.topic_id);
+        let known = known_topic(context, &rights, &topic.name, topic_id);
         for (sent, result) in topic.partitions.into_iter().zip(&mut results.partitions) {
             let offset = OffsetCommitValue {
                 offset: sent.committed_offset,
@@ -57,6 +54,7 @@ async fn handle(
                 accept_offset(context, &known, sent.partition_index, offset, &mut accepted);
         }
     }
+
     let results = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     let results = Vec::from_iter(results.filter(|result| is_for_coordinator(result.error_code)));
     if !results.is_empty()
@@ -85,6 +83,7 @@ async fn commit(
         .partition_for(&request.group_id)
         .ok_or(ErrorCode::NOT_COORDINATOR)?;
     let partition = broker.replica_manager.partition(OFFSETS_TOPIC, number)?;
+
     let producer = ProducerInstance::new(request.producer_id, request.producer_epoch);
     let verification = Verification {
         broker,
@@ -92,16 +91,14 @@ async fn commit(
         producer,
         adds_partitions: context.version() >= ADDING_VERSION,
     };
-    let (_, check) = verification
-        .run(vec![(partition, NO_SEQUENCE)])
-        .await
-        .pop_first()
-        .ok_or(ErrorCode::NOT_COORDINATOR)?;
+    let mut verified = verification.run(vec![(partition, NO_SEQUENCE)]).await;
+    let (_, check) = verified.pop_first().ok_or(ErrorCode::NOT_COORDINATOR)?;
     let check = check?;
     // The coordinator has refused this id already, unless the verification is turned off.
     if producer.id < 0 {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
+
     let committer = MemberInGeneration {
         supports_member_epochs: true,
         group_id: request.group_id,
@@ -110,13 +107,12 @@ async fn commit(
         instance_id: request.group_instance_id,
     };
     let journal_entry = PendingJournalCommit::new(context, &committer, &offsets);
-    broker
-        .groups
-        .commit(committer, offsets, Some(TransactionalWrite::Records(producer, check)))
-        .await
-        .receive()
-        .await
-        .map(|()| journal_entry.record())
+
+    let write = TransactionalWrite::Records(producer, check);
+    let pending = broker.groups.commit(committer, offsets, Some(write)).await;
+    pending.receive().await?;
+    journal_entry.record();
+    Ok(())
 }
 
 fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {

@@ -19,6 +19,7 @@ async fn handle(
     if let Some(response) = context.forward(&request, error_response).await {
         return response;
     }
+
     let result = context.broker.controller.unregister_broker(request.broker_id).await;
     let (error_code, error_message) = error_fields(&result);
     UnregisterBrokerResponse { error_code, error_message, ..Default::default() }

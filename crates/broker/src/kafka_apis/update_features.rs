@@ -17,17 +17,19 @@ fn handle(context: &RequestContext, request: UpdateFeaturesRequest) -> UpdateFea
     let check = |FeatureUpdateKey { feature, max_version_level: wanted, .. }: &FeatureUpdateKey| {
         let level = features(&context.broker)
             .into_iter()
-            .find(|(name, _)| name == feature)
-            .map_or(0, |(_, level)| level);
+            .find(|known| known.name == feature)
+            .map_or(0, |known| known.level);
         if *wanted == level {
             return Ok(());
         }
+
         let message = format!(
             "Invalid update version {wanted} for feature {feature:.200}. This cluster only \
              supports level {level}."
         );
         refuse(ErrorCode::INVALID_UPDATE_VERSION, message)
     };
+
     let (error_code, error_message) =
         error_fields(&request.feature_updates.iter().try_for_each(check));
     let mut response = UpdateFeaturesResponse { error_code, error_message, ..Default::default() };

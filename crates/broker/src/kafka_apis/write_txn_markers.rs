@@ -34,11 +34,13 @@ async fn handle(
     if request.markers.iter().any(|marker| marker.producer_id < 0 || marker.producer_epoch < 0) {
         return error_response(&request, ErrorCode::INVALID_REQUEST);
     }
+
     let sender = context.head.client_id.as_deref().filter(|_| context.session.is_broker);
     let cluster = context.broker.registry.cluster_state();
     let existing = |topic: &str, number| {
         cluster.partition(topic, number).map(|_| TopicPartition::new(topic, number))
     };
+
     let mut markers = Vec::new();
     for requested in &request.markers {
         let marker = TxnMarker {
@@ -49,18 +51,21 @@ async fn handle(
             },
             bumps_epoch: requested.transaction_version >= 2,
         };
+
         let mut partitions = BTreeSet::new();
         for topic in &requested.topics {
             partitions.extend(
                 topic.partition_indexes.iter().filter_map(|number| existing(&topic.name, *number)),
             );
         }
+
         let written = write_markers(&context.broker, marker, partitions, sender).await;
-        markers.push(result(requested, |topic, number| {
-            existing(topic, number)
-                .map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |name| written[&name])
+        markers.push(result(requested, |topic, number| match existing(topic, number) {
+            Some(name) => written[&name],
+            None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         }));
     }
+
     WriteTxnMarkersResponse { markers }
 }
 

@@ -1,4 +1,5 @@
-//! [`SocketServer`]: the listeners of a broker. They decide whether and when it serves a new connection (KIP-402, KIP-612).
+//! [`SocketServer`]: the listeners of a broker. They decide whether and when it serves a new
+//! connection (KIP-402, KIP-612).
 
 use std::future::poll_fn;
 use std::io;
@@ -95,6 +96,7 @@ impl SocketServer {
         };
         let socket = host.bind(&config.name, config.bind, is_for_clients).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
+
         Ok(BoundListener {
             config: config.clone(),
             address,
@@ -120,10 +122,12 @@ impl SocketServer {
         let (stop, stopping) = watch::channel(false);
         let of_clients = ClientMemory::new(config.queued_max_request_bytes);
         let mut connections = Vec::new();
+
         let start = |listener: BoundListener| {
-            let quotas = match listener.is_for_clients {
-                true => ConnectionQuotas::new(config, configs.clone(), limit),
-                false => ConnectionQuotas::for_brokers(config, limit),
+            let quotas = if listener.is_for_clients {
+                ConnectionQuotas::new(config, configs.clone(), limit)
+            } else {
+                ConnectionQuotas::for_brokers(config, limit)
             };
             // Each listener has its own limit, so that clients cannot block connections from other
             // brokers (KIP-402).
@@ -133,9 +137,10 @@ impl SocketServer {
                 log: PeerLog::new(),
                 // Requests between brokers must not wait for clients' requests. Kafka's control
                 // plane has no memory limit either.
-                request_memory: match listener.is_for_clients {
-                    true => of_clients.clone(),
-                    false => ClientMemory::new(usize::MAX),
+                request_memory: if listener.is_for_clients {
+                    of_clients.clone()
+                } else {
+                    ClientMemory::new(usize::MAX)
                 },
                 quotas: Arc::new(quotas),
                 security: Arc::clone(&listener.security),
@@ -145,9 +150,11 @@ impl SocketServer {
                 stopping: stopping.clone(),
                 gate: gate.clone(),
             });
+
             connections.push((listener.config.name.clone(), Arc::clone(&shared.quotas)));
             Acceptor::spawn(gate, Box::pin(accept(shared, listener)))
         };
+
         Self {
             #[cfg(any(test, feature = "simulation"))]
             in_memory: listeners
@@ -173,11 +180,11 @@ impl SocketServer {
 
     pub(crate) fn write_metrics(&self, out: &mut MetricsWriter<'_>) {
         for (listener, connections) in &self.connections {
-            let (open, accepted) = connections.counts();
+            let counts = connections.counts();
             out.group("kafka.server:type=socket-server-metrics")
                 .label("listener", listener)
-                .gauge("connection-count", open, "Open connections.")
-                .counter("connection-creation-total", accepted, "Accepted connections.");
+                .gauge("connection-count", counts.open, "Open connections.")
+                .counter("connection-creation-total", counts.accepted, "Accepted connections.");
         }
     }
 
@@ -208,11 +215,9 @@ impl Acceptor {
     fn spawn(gate: &TaskGate, accepting: BoxFuture<'static, ()>) -> Self {
         let shared = Arc::new(Mutex::new(Some(accepting)));
         let accepting = Arc::downgrade(&shared);
-        let task = gate.spawn(poll_fn(move |context| {
-            shared
-                .lock()
-                .as_mut()
-                .map_or(Poll::Ready(()), |accepting| accepting.as_mut().poll(context))
+        let task = gate.spawn(poll_fn(move |context| match shared.lock().as_mut() {
+            Some(accepting) => accepting.as_mut().poll(context),
+            None => Poll::Ready(()),
         }));
         Self { task, accepting }
     }
@@ -233,21 +238,26 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
     let mut connections = JoinSet::new();
     let name: Arc<str> = listener.config.name.as_str().into();
     let mut warned_at: Option<Instant> = None;
+
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, address)) => {
+                    let is_client = listener.is_for_clients;
                     let admitted = tokio::select! {
-                        admitted = shared.admit(&name, address, listener.is_for_clients) => admitted,
+                        admitted = shared.admit(&name, address, is_client) => admitted,
                         () = stopped(&mut stopping) => break,
                     };
                     let Some(delay) = admitted else { continue };
+
                     let has_handshake = shared.security.load().has_handshake();
-                    let pending_login = match has_handshake {
+                    let pending_login = if has_handshake {
                         // When the broker stops, all pending logins end, so this wait ends too.
-                        true => shared.pending_logins.admit().await,
-                        false => None,
+                        shared.pending_logins.admit().await
+                    } else {
+                        None
                     };
+
                     let session = ConnectionSession::anonymous(address, name.clone());
                     session.mute.extend(delay);
                     spawn_connection(&shared, &mut connections, stream, session, pending_login);
@@ -255,8 +265,11 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
                 Err(error) => {
                     if warned_at.is_none_or(|at| at.elapsed() >= ACCEPT_WARNING_INTERVAL) {
                         warned_at = Some(Instant::now());
-                        tracing::warn!(listener = %name, %error, "cannot accept connections: check the limit of open files (`ulimit \
-                            -n`)");
+                        tracing::warn!(
+                            listener = %name,
+                            %error,
+                            "cannot accept connections: check the limit of open files (`ulimit -n`)"
+                        );
                     }
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
@@ -265,6 +278,7 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
             () = stopped(&mut stopping) => break,
         }
     }
+
     drop(listener);
     while connections.join_next().await.is_some() {}
 }
@@ -278,10 +292,10 @@ fn spawn_connection(
 ) {
     let shared = shared.clone();
     let gate = shared.gate.clone();
-    shared.quotas.clone().add(session.address, |place| {
-        place.set_logging_in(pending_login.is_some());
+    shared.quotas.clone().add(session.address, |slot| {
+        slot.set_logging_in(pending_login.is_some());
         connections.spawn(
-            gate.guard(async move { serve(&shared, stream, session, place, pending_login).await }),
+            gate.guard(async move { serve(&shared, stream, session, slot, pending_login).await }),
         )
     });
 }
@@ -299,6 +313,7 @@ impl ListenerContext {
         let checked = if is_client { self.check_client(address).await } else { Ok(Duration::ZERO) };
         let delay =
             checked.inspect_err(|reason| self.log.closed(listener, address, reason)).ok()?;
+
         if let Some(evicted) = self.quotas.make_room().await {
             self.log.closed(listener, evicted.address, &evicted.reason);
         }
@@ -307,18 +322,21 @@ impl ListenerContext {
 
     async fn check_client(&self, address: SocketAddr) -> Result<Duration, String> {
         self.quotas.check_address(address)?;
+
         let mut delay = Duration::ZERO;
         let Some(quotas) = self.handler.client_quotas() else { return Ok(delay) };
         if let Some(quota) = quotas.of_address(address.ip()) {
             quota.record(1.0);
             delay = quota.throttle_time();
             if delay > self.config.quota_window_size {
+                // A refused connection does not count against the quota.
                 quota.record(-1.0);
                 return Err(
                     "the quota connection_creation_rate of the address is exceeded".to_owned()
                 );
             }
         }
+
         let rate = self
             .configs
             .broker_value("max.connection.creation.rate")
@@ -328,6 +346,7 @@ impl ListenerContext {
         if of_broker.record(1.0) > of_broker.burst() {
             sleep(of_broker.throttle_time()).await;
         }
+
         Ok(delay)
     }
 }

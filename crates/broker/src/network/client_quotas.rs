@@ -72,17 +72,17 @@ impl ClientQuotaManager {
             session.principal.name(),
             client_id,
         )?;
-        (!session.is_broker).then(|| self.quota(quota_type, rate, owner))
+        if session.is_broker {
+            return None;
+        }
+        Some(self.quota(quota_type, rate, owner))
     }
 
     /// Returns the quota for new connections from an address (KIP-612).
     pub(crate) fn of_address(self: &Arc<Self>, address: IpAddr) -> Option<ClientQuota> {
         let address = address.to_canonical();
-        Some(self.quota(
-            QuotaType::ConnectionCreation,
-            self.configs.load().quotas.of_address(address)?,
-            address,
-        ))
+        let rate = self.configs.load().quotas.of_address(address)?;
+        Some(self.quota(QuotaType::ConnectionCreation, rate, address))
     }
 
     /// Returns the quota that all clients with the same `owner` share.
@@ -120,6 +120,7 @@ impl ClientQuota {
             buckets.by_key.retain(|_, bucket| bucket.used(now) > 0.0);
             buckets.swept_at = now;
         }
+
         let has_room = buckets.by_key.len() < MAX_BUCKETS || buckets.by_key.contains_key(&self.key);
         let key = if has_room { self.key } else { self.quota_type as u64 };
         let used = buckets.by_key.get(&key).map_or(0.0, |bucket| bucket.used(now)) + amount;

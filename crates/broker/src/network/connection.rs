@@ -40,7 +40,7 @@ const WRITE_BUFFERS: usize = 64;
 pub(super) async fn serve(
     shared: &Arc<ListenerContext>,
     mut stream: Box<dyn Socket>,
-    stranger: ConnectionSession,
+    anonymous: ConnectionSession,
     slot: ConnectionSlot,
     pending_login: Option<OwnedSemaphorePermit>,
 ) {
@@ -49,7 +49,8 @@ pub(super) async fn serve(
         shared.config.max_pipelined_bytes.clamp(1, Semaphore::MAX_PERMITS),
     ));
     let mut connection =
-        Connection { shared, session: Arc::new(stranger), slot, memory, cut: stream.cut_probe() };
+        Connection { shared, session: Arc::new(anonymous), slot, memory, cut: stream.cut_probe() };
+
     let must_linger = match tokio::select! {
         biased;
         opened = Box::pin(connection.open(&mut *stream)) => opened,
@@ -66,6 +67,7 @@ pub(super) async fn serve(
             is_fault
         }
     };
+
     if must_linger {
         read_until_closed(shared, &mut *stream).await;
     }
@@ -118,6 +120,7 @@ impl<'a> Connection<'a> {
     ) -> Result<OpenedConnection<'a, 's>, ConnectionEnd> {
         self.wait_while_muted().await?;
         let mut transport = Transport::accept(self.shared, stream).await?;
+
         let mut login = Login::new(self.shared, self.session.address);
         let mut buffer = BytesMut::new();
         let user = match &mut login {
@@ -128,12 +131,18 @@ impl<'a> Connection<'a> {
             ),
             None => transport.user.take(),
         };
+
         if let Some(user) = user {
             let session = Arc::make_mut(&mut self.session);
             session.principal = Principal::user(&user);
             session.is_broker = self.shared.security.load().is_for_brokers();
-            tracing::debug!(peer = %session.address, user = %LoggedName(&user), "the client has logged in");
+            tracing::debug!(
+                peer = %session.address,
+                user = %LoggedName(&user),
+                "the client has logged in"
+            );
         }
+
         self.slot.set_logging_in(false);
         Ok(OpenedConnection { transport, login, buffer })
     }
@@ -143,6 +152,7 @@ impl<'a> Connection<'a> {
     async fn serve_requests(&self, opened: OpenedConnection<'_, '_>) -> bool {
         let OpenedConnection { mut transport, login, buffer } = opened;
         let (replies, queue) = mpsc::channel(self.shared.config.max_pipelined_requests.max(1));
+
         let (end, written) = {
             let mut writer = pin!(self.write_responses(&mut *transport.write, queue));
             let end = tokio::select! {
@@ -157,15 +167,13 @@ impl<'a> Connection<'a> {
             if matches!(end, Err(ConnectionEnd::Gone | ConnectionEnd::Overdue(_))) {
                 return false;
             }
+
             // The client has closed its side, the broker is stopping, or a request was invalid.
             // Answer the requests before it, but do not wait for a slow client for too long.
-            (
-                end,
-                timeout(self.shared.config.write_timeout, writer)
-                    .await
-                    .unwrap_or(Err(ConnectionEnd::Gone)),
-            )
+            let written = timeout(self.shared.config.write_timeout, writer).await;
+            (end, written.unwrap_or(Err(ConnectionEnd::Gone)))
         };
+
         if written.is_err() {
             self.log_end(&written);
             return false;
@@ -180,13 +188,17 @@ impl<'a> Connection<'a> {
         let is_stopping =
             self.shared.stopping.has_changed().is_err() || *self.shared.stopping.borrow();
         trace.close(matches!(end, Ok(()) | Err(ConnectionEnd::Gone)) && !is_stopping);
+
         match end {
             // The timeouts of the connection have ended, but the client has done nothing wrong.
             Err(_) if self.cut.as_ref().is_some_and(CutProbe::is_cut) => {
-                tracing::debug!(peer = %address, "the connection ended while an injected fault was blocking it");
+                tracing::debug!(
+                    peer = %address,
+                    "the connection ended while an injected fault was blocking it"
+                );
             }
             Ok(()) | Err(ConnectionEnd::Gone) => {
-                tracing::debug!(peer = %address, "the connection has ended")
+                tracing::debug!(peer = %address, "the connection has ended");
             }
             Err(ConnectionEnd::Fault(reason) | ConnectionEnd::Overdue(reason)) => {
                 self.shared.log.closed(listener, *address, &reason.0);
@@ -208,6 +220,7 @@ impl<'a> Connection<'a> {
         let mut request_memory: Option<RequestMemory> = None;
         // When the last large request was complete. The buffer still has its size.
         let mut large_request_at: Option<Instant> = None;
+
         loop {
             // A large request that has its memory is not delayed: other connections may wait for
             // that memory.
@@ -220,12 +233,14 @@ impl<'a> Connection<'a> {
                 if request_memory.is_some() {
                     large_request_at = Some(Instant::now());
                 }
+
                 if let Some(login) = &mut login
                     && self.reauthenticate(login, &frame, &replies).await?
                 {
                     request_memory = None;
                     continue;
                 }
+
                 if frame.len() > self.shared.config.max_pipelined_bytes {
                     // Move the remaining bytes to a new buffer. Otherwise a small request would
                     // keep the whole large buffer in memory while it waits.
@@ -235,6 +250,7 @@ impl<'a> Connection<'a> {
                     return Ok(());
                 }
             }
+
             if request_memory.is_none()
                 && let Some(bytes) = large_request(&buffer)
             {
@@ -245,12 +261,14 @@ impl<'a> Connection<'a> {
                     () = stopped(&mut stopping) => return Ok(()),
                 }
             }
+
             let reservation = request_memory
                 .as_ref()
                 .and_then(|request_memory| request_memory.reservation.as_ref());
             if request_memory.is_some() {
                 self.slot.record_progress();
             }
+
             let progress = Instant::now();
             let unused_since = if request_memory.is_none() { large_request_at } else { None };
             tokio::select! {
@@ -274,10 +292,9 @@ impl<'a> Connection<'a> {
         let max_idle = self.shared.config.connections_max_idle;
         while let Some(until) = self.session.mute.ends_at() {
             let pause = until - Instant::now();
-            if timeout(pause.min(max_idle), stopped(&mut self.shared.stopping.clone()))
-                .await
-                .is_ok()
-            {
+            let mut stopping = self.shared.stopping.clone();
+            let has_stopped = timeout(pause.min(max_idle), stopped(&mut stopping)).await.is_ok();
+            if has_stopped {
                 return Ok(false);
             }
             if pause > max_idle {
@@ -313,26 +330,27 @@ impl<'a> Connection<'a> {
             LoginStep::Serve => return Ok(false),
             step => response_and_failure(step),
         };
-        let memory = self
-            .reserve(response.as_ref().map_or(0, Frame::len))
-            .await
-            .ok_or(ConnectionEnd::Gone)?;
+
+        let bytes = response.as_ref().map_or(0, Frame::len);
+        let memory = self.reserve(bytes).await.ok_or(ConnectionEnd::Gone)?;
         self.session.trace.count_queued();
         replies
             .send(QueuedReply { reply: Reply::Now(response), memory })
             .await
             .map_err(|_| ConnectionEnd::Gone)?;
-        failure.map_or(Ok(true), |reason| Err(reason.into()))
+
+        match failure {
+            Some(reason) => Err(reason.into()),
+            None => Ok(true),
+        }
     }
 
     /// Reserves the memory for a large request. The memory shared with other connections comes
     /// last, so that the request holds it only while it waits for its client.
     async fn reserve_for_large_request(&self, bytes: usize) -> Option<RequestMemory> {
         let memory = self.reserve(bytes).await?;
-        Some(RequestMemory {
-            memory,
-            reservation: Some(self.shared.request_memory.reserve(bytes).await),
-        })
+        let reservation = self.shared.request_memory.reserve(bytes).await;
+        Some(RequestMemory { memory, reservation: Some(reservation) })
     }
 
     /// Passes a request to the handler, and queues its reply. Returns false if the connection is
@@ -343,15 +361,15 @@ impl<'a> Connection<'a> {
         request_memory: Option<RequestMemory>,
         replies: &mpsc::Sender<QueuedReply>,
     ) -> Result<bool, ConnectionEnd> {
-        let request_memory = match request_memory {
-            Some(request_memory) => Some(request_memory),
+        let RequestMemory { memory, reservation } = match request_memory {
+            Some(request_memory) => request_memory,
             // The request is in memory already. The permits limit the requests after it.
-            None => self
-                .reserve(frame.len())
-                .await
-                .map(|memory| RequestMemory { memory, reservation: None }),
+            None => match self.reserve(frame.len()).await {
+                Some(memory) => RequestMemory { memory, reservation: None },
+                None => return Ok(false),
+            },
         };
-        let Some(RequestMemory { memory, reservation }) = request_memory else { return Ok(false) };
+
         // A waiting Produce request has passed its records to the log. Other requests keep their
         // content until the response.
         let is_produce = frame.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
@@ -359,6 +377,7 @@ impl<'a> Connection<'a> {
         let reply = self.shared.handler.handle(self.session.clone(), frame).await?;
         self.session.trace.count_queued();
         drop(memory);
+
         let queued_bytes = match &reply {
             Reply::Now(Some(frame)) => frame.len(),
             Reply::Now(None) => 0,
@@ -368,6 +387,7 @@ impl<'a> Connection<'a> {
             let Some(memory) = self.reserve(queued_bytes).await else { return false };
             replies.send(QueuedReply { reply, memory }).await.is_ok()
         };
+
         // A reply above the limit of its connection keeps the common memory of its request until it
         // is written.
         let Some(reservation) =
@@ -375,6 +395,7 @@ impl<'a> Connection<'a> {
         else {
             return Ok(queued.await);
         };
+
         // Until it is written, the reply holds all of the connection's memory permits.
         let written = async { queued.await && self.reserve(1).await.is_some() };
         // Only the minimum rate counts here: the writer notices a client that stalls.
@@ -382,7 +403,9 @@ impl<'a> Connection<'a> {
         tokio::select! {
             biased;
             is_written = written => Ok(is_written),
-            () = reservation.wait_until_overdue(progress) => Err(too_slow("complete a large request")),
+            () = reservation.wait_until_overdue(progress) => {
+                Err(too_slow("complete a large request"))
+            }
         }
     }
 
@@ -390,11 +413,8 @@ impl<'a> Connection<'a> {
     /// closing.
     async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let permits = bytes.min(self.shared.config.max_pipelined_bytes.max(1));
-        self.memory
-            .clone()
-            .acquire_many_owned(u32::try_from(permits).unwrap_or(u32::MAX))
-            .await
-            .ok()
+        let permits = u32::try_from(permits).unwrap_or(u32::MAX);
+        self.memory.clone().acquire_many_owned(permits).await.ok()
     }
 
     /// Reads available data. Returns false at the end of the stream.
@@ -412,13 +432,12 @@ impl<'a> Connection<'a> {
                 // that response.
                 remaining = max_idle.saturating_sub(self.slot.idle_time().unwrap_or_default());
             }
+
             match received {
                 Ok(Ok(0)) if buffer.is_empty() => return Ok(false),
                 Ok(Ok(0)) => {
-                    return Err(CloseReason(
-                        "the connection was closed in the middle of a request".to_owned(),
-                    )
-                    .into());
+                    let reason = "the connection was closed in the middle of a request";
+                    return Err(CloseReason(reason.to_owned()).into());
                 }
                 Ok(Ok(_)) => return Ok(true),
                 // Many clients end TLS without close_notify.
@@ -430,14 +449,17 @@ impl<'a> Connection<'a> {
                 Ok(Err(error)) => return Err(error.into()),
                 Err(_) if !remaining.is_zero() => {}
                 Err(_) if buffer.is_empty() => {
-                    tracing::debug!(peer = %self.session.address, ?max_idle, "closing an idle connection");
+                    tracing::debug!(
+                        peer = %self.session.address,
+                        ?max_idle,
+                        "closing an idle connection"
+                    );
                     return Ok(false);
                 }
                 Err(_) => {
-                    return Err(CloseReason(format!(
-                        "received no data of an incomplete request for {max_idle:?}"
-                    ))
-                    .into());
+                    let reason =
+                        format!("received no data of an incomplete request for {max_idle:?}");
+                    return Err(CloseReason(reason).into());
                 }
             }
         }
@@ -500,6 +522,7 @@ impl<'a> Connection<'a> {
         let limit = self.shared.config.write_timeout;
         let not_reading =
             || CloseReason(format!("the client read no data of a response for {limit:?}"));
+
         while batch.has_remaining() {
             let mut slices = [io::IoSlice::new(&[]); WRITE_BUFFERS];
             let count = batch.chunks_vectored(&mut slices);
@@ -507,8 +530,11 @@ impl<'a> Connection<'a> {
             let written = tokio::select! {
                 biased;
                 written = timeout(limit, write.write_vectored(&slices[..count])) => written,
-                () = overdue(batch.reservation.as_ref(), progress) => return Err(too_slow("read a response")),
+                () = overdue(batch.reservation.as_ref(), progress) => {
+                    return Err(too_slow("read a response"));
+                }
             };
+
             match written {
                 Ok(Ok(0)) => return Err(ConnectionEnd::Gone),
                 Ok(Ok(written)) => batch.advance(written),
@@ -516,6 +542,7 @@ impl<'a> Connection<'a> {
                 Err(_) => return Err(not_reading().into()),
             }
         }
+
         let responses = std::mem::take(batch).responses;
         // TLS may still have the end of the last response.
         timeout(limit, write.flush()).await.map_err(|_| not_reading())??;

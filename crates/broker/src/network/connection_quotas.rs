@@ -1,4 +1,5 @@
-//! [`ConnectionQuotas`]: limits the connections of a listener, and decides which one is closed for a new one.
+//! [`ConnectionQuotas`]: limits the connections of a listener, and decides which one is closed for
+//! a new one.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -69,6 +70,12 @@ pub(super) struct ConnectionSlot {
     activity: Arc<Activity>,
 }
 
+pub(super) struct ConnectionCounts {
+    pub(super) open: usize,
+    /// All connections since the start.
+    pub(super) accepted: u64,
+}
+
 /// A connection that was closed for a new one.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct EvictedConnection {
@@ -103,10 +110,9 @@ impl ConnectionQuotas {
         }
     }
 
-    /// Returns the number of open connections, and the total number of connections since the start.
-    pub(super) fn counts(&self) -> (usize, u64) {
+    pub(super) fn counts(&self) -> ConnectionCounts {
         let connections = self.connections.lock();
-        (connections.by_number.len(), connections.last_number)
+        ConnectionCounts { open: connections.by_number.len(), accepted: connections.last_number }
     }
 
     /// Returns the reason to close a new connection, if its address has too many.
@@ -115,6 +121,7 @@ impl ConnectionQuotas {
             .configs
             .broker_value("max.connections.per.ip")
             .unwrap_or(self.max_connections_per_ip);
+
         let connections = self.connections.lock();
         let of_address =
             connections.by_number.values().filter(|other| other.is_of(address.ip().to_canonical()));
@@ -133,6 +140,7 @@ impl ConnectionQuotas {
                 .unwrap_or(self.max_connections)
                 .min(self.descriptor_limit)
         };
+
         while self.connections.lock().by_number.len() >= limit() {
             if let Some((address, idle)) = self.connections.lock().evict_idle() {
                 let reason = format!(
@@ -142,6 +150,7 @@ impl ConnectionQuotas {
                 );
                 return Some(EvictedConnection { address, reason });
             }
+
             // Wait with a timeout, because no event tells us when a connection becomes idle.
             let _timed_out = timeout(MIN_IDLE / 4, self.closed.notified()).await;
         }
@@ -160,6 +169,7 @@ impl ConnectionQuotas {
             unanswered: AtomicUsize::new(0),
             is_logging_in: AtomicBool::new(false),
         });
+
         let number = {
             let mut connections = self.connections.lock();
             connections.last_number += 1;
@@ -168,6 +178,7 @@ impl ConnectionQuotas {
             connections.by_number.insert(number, connection);
             number
         };
+
         // Call it without the lock: if the runtime is shutting down, it drops the task before
         // `spawn` returns, and that locks the connections.
         let task = spawn(ConnectionSlot { quotas: self.clone(), number, activity });
@@ -190,6 +201,7 @@ impl Connections {
             let candidates = self.by_number.iter().filter(|(_, connection)| {
                 connection.task.is_some() && is_unauthenticated(connection) == has_unauthenticated
             });
+
             let idle = candidates
                 .filter_map(|(number, connection)| Some((connection.activity.idle()?, *number)));
             let (idle, number) =
@@ -197,6 +209,7 @@ impl Connections {
             if idle < MIN_IDLE {
                 return None;
             }
+
             // The eviction fails if the connection has received a request in the meantime.
             if self.by_number.get(&number)?.activity.evict() {
                 let evicted = self.by_number.remove(&number)?;

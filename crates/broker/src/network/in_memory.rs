@@ -45,7 +45,9 @@ impl InMemoryListener {
     ) -> io::Result<(Box<dyn Socket>, SocketAddr)> {
         tokio::select! {
             biased;
-            Some(stream) = self.backlog.recv() => Ok((Box::new(stream), (Ipv4Addr::LOCALHOST, 0).into())),
+            Some(stream) = self.backlog.recv() => {
+                Ok((Box::new(stream), (Ipv4Addr::LOCALHOST, 0).into()))
+            }
             accepted = from_port => accepted,
         }
     }

@@ -81,6 +81,7 @@ impl InterBrokerConnection {
         if self.large_response_at.take_if(|at| at.elapsed() >= LARGE_BUFFER_KEPT_FOR).is_some() {
             self.received = BytesMut::from(&self.received[..]);
         }
+
         let id = self.next_correlation_id;
         self.next_correlation_id = id.wrapping_add(1);
         let frame = encode_request(request, version, id, Some(client_id))
@@ -89,18 +90,19 @@ impl InterBrokerConnection {
             self.stream.write_all(chunk).await?;
         }
         self.stream.flush().await?;
+
         let response = loop {
-            match self.frames.next_frame(&mut self.received).map_err(invalid)? {
-                Some(frame) => break frame,
-                None if self.stream.read_buf(&mut self.received).await? == 0 => {
-                    return Err(io::ErrorKind::UnexpectedEof.into());
-                }
-                None => {}
+            if let Some(frame) = self.frames.next_frame(&mut self.received).map_err(invalid)? {
+                break frame;
+            }
+            if self.stream.read_buf(&mut self.received).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
             }
         };
         if response.len() > SMALL_RESPONSE_BYTES {
             self.large_response_at = Some(Instant::now());
         }
+
         let mut decoder = Decoder::new(response);
         let answered =
             decode_response_header(&mut decoder, R::API_KEY, version).map_err(invalid)?;
@@ -109,6 +111,7 @@ impl InterBrokerConnection {
                 "the response has correlation id {answered}: expected {id}"
             )));
         }
+
         R::Response::decode(&mut decoder, version).map_err(invalid)
     }
 }
@@ -155,11 +158,13 @@ impl BrokerConnector {
         {
             return connecting.await.map(InterBrokerConnection::new);
         }
+
         let stream = self.host.connect(id, host, port).await?;
         stream.set_nodelay(true)?;
         let Some(login) = &self.login else {
             return Ok(InterBrokerConnection::new(Box::new(stream)));
         };
+
         Box::pin(log_in(login, stream, host)).await.map_err(|error| {
             let error = explain(&error).map_or(error, denied);
             if error.kind() == io::ErrorKind::PermissionDenied {
@@ -176,12 +181,15 @@ async fn log_in(
     host: &str,
 ) -> io::Result<InterBrokerConnection> {
     let user = login.user_at(stream.local_addr()?);
-    let mut connection = InterBrokerConnection::new(match login.tls.clone() {
-        Some(tls) => Box::new(
-            TlsConnector::from(tls).connect(server_name(host).map_err(denied)?, stream).await?,
-        ),
+    let stream: Box<dyn Stream> = match login.tls.clone() {
+        Some(tls) => {
+            let name = server_name(host).map_err(denied)?;
+            Box::new(TlsConnector::from(tls).connect(name, stream).await?)
+        }
         None => Box::new(stream),
-    });
+    };
+    let mut connection = InterBrokerConnection::new(stream);
+
     let mechanism = login.mechanism.name();
     let response = connection
         .call(HANDSHAKE_VERSION, &SaslHandshakeRequest { mechanism: mechanism.to_owned() })
@@ -192,10 +200,12 @@ async fn log_in(
             response.mechanisms
         )));
     }
+
     if let (Mechanism::Plain, Some(message)) = (login.mechanism, &login.configured) {
         authenticate(&mut connection, message.encode()).await?;
         return Ok(connection);
     }
+
     let client = ScramClient::new(login.hash, &user, false, random_text());
     let server_first = authenticate(&mut connection, client.first_message()).await?;
     let challenge = client.handle_server_first(&server_first).map_err(denied)?;
@@ -214,6 +224,7 @@ async fn authenticate(
             &SaslAuthenticateRequest { auth_bytes: Bytes::from_owner(token) },
         )
         .await?;
+
     if response.error_code.is_ok() {
         Ok(response.auth_bytes)
     } else {
@@ -284,6 +295,7 @@ impl ConnectionPool {
         let endpoint = broker.endpoint(&self.listener).ok_or(io::ErrorKind::AddrNotAvailable)?;
         let new = || Arc::new(PooledConnections::new(self.connections_per_broker));
         let pooled = Arc::clone(self.brokers.lock().entry(broker.id).or_insert_with(new));
+
         let exchange = Box::pin(async {
             // This cannot fail, because the semaphore is never closed.
             let _permit = pooled.permits.acquire().await;
@@ -296,12 +308,19 @@ impl ConnectionPool {
             pooled.idle.lock().push(connection);
             io::Result::Ok(response)
         });
+
         let mut timeout = pooled.timeout.lock().clone();
         let response =
             timeout.wait_for(exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         *pooled.timeout.lock() = timeout;
+
         if let Err(error) = &response {
-            tracing::debug!(broker = broker.id, api = R::API_KEY.name(), %error, "a request to another broker failed");
+            tracing::debug!(
+                broker = broker.id,
+                api = R::API_KEY.name(),
+                %error,
+                "a request to another broker failed"
+            );
             // The other connections are probably broken too, so close them.
             pooled.idle.lock().clear();
         }

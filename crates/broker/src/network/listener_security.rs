@@ -1,4 +1,5 @@
-//! [`ListenerSecurity`]: TLS and SASL of a running listener, and how the brokers of a cluster log in to each other (behaviour security_55).
+//! [`ListenerSecurity`]: TLS and SASL of a running listener, and how the brokers of a cluster log
+//! in to each other (behaviour security_55).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -42,10 +43,12 @@ impl ListenerSecurity {
             let protocol = config.security.protocol(listener);
             let settings = config.security.of_listener(listener)?;
             let tls = protocol.has_tls().then(|| settings.open_tls()).transpose()?;
+
             if config.is_for_clients(listener) {
                 let sasl = protocol.has_sasl().then(|| settings.open_sasl()).transpose()?;
                 return Ok(Self { tls, sasl: sasl.map(Arc::new), broker_login: None });
             }
+
             let login = BrokerLogin::open(&config.security, listener)?;
             // The mechanisms, users and session limits of the clients do not apply to this
             // listener.
@@ -57,6 +60,7 @@ impl ListenerSecurity {
                 broker_login: Some(Arc::new(login)),
             })
         };
+
         open().map_err(|error: SecurityError| {
             BrokerError::InvalidConfig(format!("listener {listener}: {error}"))
         })
@@ -76,9 +80,10 @@ impl ListenerSecurity {
         peer: SocketAddr,
         configs: &'a SharedConfigs,
     ) -> impl CredentialStore {
-        self.broker_login
-            .as_deref()
-            .map_or(ListenerUsers::Clients(configs), |login| ListenerUsers::Broker(login, peer))
+        match &self.broker_login {
+            Some(login) => ListenerUsers::Broker(login, peer),
+            None => ListenerUsers::Clients(configs),
+        }
     }
 }
 
@@ -136,6 +141,7 @@ impl BrokerLogin {
                 ));
             }
         };
+
         let option = |name| {
             settings.jaas_option(mechanism, name).cloned().ok_or_else(|| {
                 let setting =
@@ -146,6 +152,7 @@ impl BrokerLogin {
                 ))
             })
         };
+
         let salt = hash.hmac(security.cluster_secret.expose(), b"Salt");
         let (keys, configured) = if security.inter_broker_mechanism.is_some() {
             let user = option("username")?.expose().clone();
@@ -156,11 +163,12 @@ impl BrokerLogin {
         } else {
             (ScramKeys::from_salted_password(hash, security.cluster_secret.expose()), None)
         };
-        let tls = security
-            .protocol(listener)
-            .has_tls()
-            .then(|| settings.ssl.client_config())
-            .transpose()?;
+
+        let tls = if security.protocol(listener).has_tls() {
+            Some(settings.ssl.client_config()?)
+        } else {
+            None
+        };
         Ok(Self { mechanism, configured, hash, keys, salt, tls })
     }
 

@@ -44,7 +44,7 @@ impl<'a> Login<'a> {
         read: ReadHalf<'_>,
         write: WriteHalf<'_>,
         buffer: &mut BytesMut,
-        stranger: &ConnectionSession,
+        anonymous: &ConnectionSession,
     ) -> Result<String, ConnectionEnd> {
         let mut large_token = None;
         while let Some(limit) = self.frame_limit() {
@@ -57,9 +57,10 @@ impl<'a> Login<'a> {
                 }
                 continue;
             };
+
             let (response, failure) = match self.receive(&frame).await {
                 LoginStep::Serve => {
-                    match self.shared.handler.handle(stranger.clone().into(), frame).await? {
+                    match self.shared.handler.handle(anonymous.clone().into(), frame).await? {
                         Reply::Now(response) => (response, None),
                         Reply::Later(later) => (later.await?, None),
                         Reply::InTurn(later) => (Some(later.await?.0), None),
@@ -72,6 +73,7 @@ impl<'a> Login<'a> {
                 }
                 step => response_and_failure(step),
             };
+
             if let Some(response) = response {
                 write.write_all(&response.to_bytes()).await?;
             }
@@ -80,6 +82,7 @@ impl<'a> Login<'a> {
                 return Err(reason.into());
             }
         }
+
         self.authenticator.user().map(str::to_owned).ok_or(ConnectionEnd::Gone)
     }
 
@@ -96,12 +99,17 @@ impl<'a> Login<'a> {
         if let LoginStep::Check(check) = step {
             let permit = self.shared.pending_logins.permit_for(&check).await;
             // The thread keeps the permit, because it continues if the connection is closed.
-            step = match blocking(move || (check.run(), permit).0).await {
+            let checked = blocking(move || {
+                let _permit = permit;
+                check.run()
+            });
+            step = match checked.await {
                 Ok(outcome) => self
                     .with_context(|authenticator, context| authenticator.resume(outcome, context)),
                 Err(_) => LoginStep::Close("the broker is stopping".to_owned()),
             };
         }
+
         if matches!(step, LoginStep::Fail { .. }) {
             // Counted from the arrival, so that the time does not reveal which check has failed.
             sleep_until(received_at + self.shared.config.failed_authentication_delay).await;
@@ -151,6 +159,7 @@ pub(super) fn take_secret_frame(
             .next_frame(buffer)
             .map_err(|error| CloseReason(format!("before the login: {error}")));
     };
+
     let frame = Bytes::from_owner(Zeroizing::new(received.to_vec()));
     received.zeroize();
     buffer.advance(LENGTH_BYTES + frame.len());
@@ -211,10 +220,8 @@ impl PendingLogins {
 
     /// Waits for a permit to use a blocking thread. The logs need those threads too.
     pub(super) async fn permit_for(&self, check: &SlowCheck) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(if check.reads_keys() { &self.key_reads } else { &self.password_checks })
-            .acquire_owned()
-            .await
-            .ok()
+        let permits = if check.reads_keys() { &self.key_reads } else { &self.password_checks };
+        Arc::clone(permits).acquire_owned().await.ok()
     }
 
     /// Waits until a login that starts now has taken too long.
@@ -227,7 +234,9 @@ impl PendingLogins {
         };
         CloseReason(tokio::select! {
             () = sleep(self.timeout) => format!("no login within {:?}", self.timeout),
-            () = crowded => format!("no login within {CROWDED_LOGIN_TIMEOUT:?}, and other connections are waiting"),
+            () = crowded => format!(
+                "no login within {CROWDED_LOGIN_TIMEOUT:?}, and other connections are waiting"
+            ),
         })
     }
 }

@@ -1,8 +1,9 @@
 //! [`SocketServer`]: reads requests from sockets and writes the responses.
 //!
 //! ```text
-//! acceptor, one task a listener ──► connection, one task each: ┌ reader ─ frames ─► RequestHandler ─► Reply ┐
-//!                                                              └ writer ◄─ bounded queue, in order ◄────────┘
+//! acceptor, one task for each listener
+//!    └──► connection, one task each: ┌ reader ─ frames ─► RequestHandler ─► Reply ┐
+//!                                    └ writer ◄─ bounded queue, in order ◄────────┘
 //! ```
 //!
 //! Before its first request, a connection goes through TLS (`transport`) and SASL (`login`), which
@@ -45,7 +46,7 @@ pub(crate) use inter_broker::{
 pub(crate) use listener_security::{ListenerSecurity, SharedListenerSecurity};
 use login::PendingLogins;
 pub(crate) use peer_log::{LoggedName, PeerLog};
-pub(crate) use session::ConnectionSession;
+pub(crate) use session::{ClientSoftware, ConnectionSession};
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) use simulated::SimulatedListener;
 

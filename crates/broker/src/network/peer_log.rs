@@ -48,6 +48,7 @@ impl PeerLog {
             *window = Window { started: now, lines: 1, suppressed: 0 };
             return Some(suppressed);
         }
+
         if window.lines == LINES_PER_WINDOW {
             window.suppressed += 1;
             return None;

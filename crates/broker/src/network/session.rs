@@ -32,12 +32,19 @@ pub(crate) struct ConnectionSession {
     /// Whether the client is a broker of this cluster. No user name and no ACL makes a client one.
     pub(crate) is_broker: bool,
     pub(crate) mute: ConnectionMute,
-    /// Name and version of the client's library (KIP-511). Clones share them.
-    pub(crate) software: Arc<OnceLock<(String, String)>>,
+    /// Set by ApiVersions. Clones share it.
+    pub(crate) software: Arc<OnceLock<ClientSoftware>>,
     /// Has a receiver as long as the broker reads requests from the connection.
     pub(crate) reading: watch::Sender<()>,
     /// One permit for each share session that the connection may open.
     pub(crate) share_sessions: Arc<Semaphore>,
+}
+
+/// Name and version of a client's library (KIP-511).
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClientSoftware {
+    pub(crate) name: String,
+    pub(crate) version: String,
 }
 
 impl ConnectionSession {

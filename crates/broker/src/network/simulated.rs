@@ -1,4 +1,5 @@
-//! [`SimulatedListener`]: a listener whose connections come from a simulation. They pass the same limits and code as real ones.
+//! [`SimulatedListener`]: a listener whose connections come from a simulation. They pass the same
+//! limits and code as real ones.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -31,18 +32,19 @@ pub(crate) struct SimulatedListener {
 
 impl SimulatedListener {
     pub(crate) fn new(
-        (name, is_for_clients): (&str, bool),
+        name: &str,
+        is_for_clients: bool,
         config: &SocketConfig,
         configs: &SharedConfigs,
         gate: &TaskGate,
     ) -> Self {
-        let (memory, quotas) = match is_for_clients {
-            true => (
-                config.queued_max_request_bytes,
-                ConnectionQuotas::new(config, configs.clone(), usize::MAX),
-            ),
-            false => (usize::MAX, ConnectionQuotas::for_brokers(config, usize::MAX)),
+        let memory = if is_for_clients { config.queued_max_request_bytes } else { usize::MAX };
+        let quotas = if is_for_clients {
+            ConnectionQuotas::new(config, configs.clone(), usize::MAX)
+        } else {
+            ConnectionQuotas::for_brokers(config, usize::MAX)
         };
+
         Self {
             name: name.into(),
             is_for_clients,
@@ -80,9 +82,11 @@ impl SimulatedListener {
             gate: self.gate.clone(),
             stopping,
         });
+
         let Some(delay) = shared.admit(&self.name, address, self.is_for_clients).await else {
             return;
         };
+
         let mut session = ConnectionSession::anonymous(address, Arc::clone(&self.name));
         session.is_broker = !self.is_for_clients;
         session.mute.extend(delay);
@@ -90,6 +94,7 @@ impl SimulatedListener {
             let served = async move { serve(&shared, Box::new(stream), session, slot, None).await };
             connections.spawn(self.gate.guard(served))
         });
+
         let mut stops = self.stops.lock();
         stops.retain(|stop| !stop.is_closed());
         stops.push(stop);

@@ -92,12 +92,14 @@ impl<'a> Transport<'a> {
             let (read, write) = stream.halves().ok_or(ConnectionEnd::Gone)?;
             return Ok(Self { read, write, user: None });
         };
+
         let stream = TlsAcceptor::from(tls.config()).accept(stream).await?;
         let (_, session) = stream.get_ref();
         let user = match security.sasl {
             None => tls.user_of(session).map_err(|error| CloseReason(error.to_string()))?,
             Some(_) => None,
         };
+
         let (read, write) = tokio::io::split(stream);
         Ok(Self { read: Box::new(read), write: Box::new(write), user })
     }
@@ -123,6 +125,7 @@ pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut dyn
         let _closed = stream.shutdown().await;
         while matches!(stream.read(&mut discarded).await, Ok(1..)) {}
     };
+
     tokio::select! {
         biased;
         _in_time = timeout(LINGER, closed) => {}

@@ -5,6 +5,12 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
+/// The size of a volume, and how much of it this process can still use.
+pub(crate) struct VolumeBytes {
+    pub(crate) total: i64,
+    pub(crate) usable: i64,
+}
+
 #[cfg(unix)]
 pub(crate) use self::unix::*;
 #[cfg(windows)]

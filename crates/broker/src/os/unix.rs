@@ -7,6 +7,8 @@ use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::VolumeBytes;
+
 /// Whether a listener can bind a port that another socket has bound, if both set SO_REUSEADDR.
 pub(crate) const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
@@ -28,25 +30,30 @@ pub(crate) fn restrict_to_owner(dir: &Path) -> io::Result<()> {
 pub(crate) fn raise_open_file_limit() -> Option<u64> {
     // macOS rejects a higher value, although it reports a higher hard limit (`OPEN_MAX`).
     const APPLE_OPEN_MAX: u64 = 10_240;
+
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = match maximum {
         _ if !cfg!(target_vendor = "apple") => maximum,
         Some(maximum) => Some(maximum.min(APPLE_OPEN_MAX)),
         None => Some(APPLE_OPEN_MAX),
     };
-    let is_raised = current.is_some_and(|current| wanted.is_none_or(|wanted| wanted > current));
-    if is_raised
-        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum })
-    {
+
+    // `None` means that there is no limit.
+    let can_raise = current.is_some_and(|current| wanted.is_none_or(|wanted| wanted > current));
+    if !can_raise {
+        return current;
+    }
+
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
         tracing::debug!(?current, ?wanted, %error, "cannot raise the limit for open files");
         return current;
     }
-    if is_raised { wanted } else { current }
+    wanted
 }
 
 /// Returns the total and the usable bytes of the volume that contains `path`. Blocking.
-pub(crate) fn volume_bytes(path: &Path) -> Option<(i64, i64)> {
+pub(crate) fn volume_bytes(path: &Path) -> Option<VolumeBytes> {
     let volume = rustix::fs::statvfs(path).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize).try_into().unwrap_or(i64::MAX);
-    Some((bytes(volume.f_blocks), bytes(volume.f_bavail)))
+    Some(VolumeBytes { total: bytes(volume.f_blocks), usable: bytes(volume.f_bavail) })
 }

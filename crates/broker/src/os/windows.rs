@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use super::VolumeBytes;
+
 pub(crate) const CAN_RESERVE_PORTS: bool = false;
 
 /// Windows refuses a connection if the accept queue is full.
@@ -24,6 +26,6 @@ pub(crate) fn raise_open_file_limit() -> Option<u64> {
 }
 
 /// The size is unknown.
-pub(crate) fn volume_bytes(_: &Path) -> Option<(i64, i64)> {
+pub(crate) fn volume_bytes(_: &Path) -> Option<VolumeBytes> {
     None
 }
