@@ -167,7 +167,7 @@ def postgres_sink(program, reset):
         "--observe",
         f'{PSQL} "select * from payments"',
     ]
-    tables = HERE.parent / "examples/postgres" / f"{program.replace('-', '_')}.sql"
+    tables = REPOSITORY / "examples/postgres" / f"{program.replace('-', '_')}.sql"
     return Service(
         f"postgres-{program}",
         options,
@@ -392,6 +392,10 @@ def milena():
 
 
 @functools.cache
+def build_example(variable, name):
+    return cargo_build(variable, f"examples/{name}", "-p", "milena-examples", "--example", name)
+
+
 def install(library):
     """Returns the command and the variables that start a service on this library."""
     home, sources = WORK / "libraries" / library, HERE / "frameworks"
@@ -439,20 +443,9 @@ def install(library):
             execute("npm", "ci", "--silent", cwd=home)
         return ["node", sources / "copy_kafkajs.js"], {"NODE_PATH": home / "node_modules"}
     if library == "milena":
-        return [
-            cargo_build("BILLING", "examples/billing", "-p", "milena", "--example", "billing")
-        ], {}
+        return [build_example("BILLING", "billing")], {}
     if library == "postgres-sinks":
-        return [
-            cargo_build(
-                "POSTGRES_SINKS",
-                "examples/postgres",
-                "-p",
-                "milena-interop",
-                "--example",
-                "postgres",
-            )
-        ], {}
+        return [build_example("POSTGRES_SINKS", "postgres")], {}
     execute("go", "build", "-buildvcs=false", "-o", home, f"./{library}", cwd=sources)
     return [home], {}
 

@@ -116,7 +116,7 @@ fn section_of(name: &str) -> Option<(&str, &str)> {
 fn tests_of(root: &Path) -> Result<Vec<Test>> {
     let mut tests = Vec::new();
     for file in source::tracked_files(root)? {
-        let searched = file.starts_with("crates") || file.starts_with("interop");
+        let searched = ["crates", "examples", "interop"].iter().any(|top| file.starts_with(top));
         let name = file.display().to_string();
         let is_browser_test = name.ends_with(".test.js");
         if !searched || !(is_browser_test || name.ends_with(".rs")) {

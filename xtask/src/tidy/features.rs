@@ -8,8 +8,8 @@ use anyhow::Result;
 
 use super::crates::cargo;
 
-const SECOND_TIER: &str =
-    "-p milena-workspace-features -p milena-interop -p milena-sim -p xtask -e normal,build,dev";
+const SECOND_TIER: &str = "-p milena-workspace-features -p milena-examples -p milena-interop \
+    -p milena-sim -p xtask -e normal,build,dev";
 const EVERYTHING: &str = "--workspace --features milena/gssapi -e normal,build,dev";
 
 /// One compilation of a crate. A crate can have two in the same build, if build scripts or macros

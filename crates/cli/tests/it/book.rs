@@ -90,7 +90,9 @@ fn milena_arguments(words: &[String]) -> Option<Vec<&str>> {
 
 fn example_exists(name: &str) -> bool {
     let root = Path::new(REPOSITORY);
-    let mut places = paths_in(&root.join("crates")).chain([root.join("interop")]);
+
+    // The root has the examples for users. A few packages keep tools for contributors as examples.
+    let mut places = paths_in(&root.join("crates")).chain([root.to_owned(), root.join("interop")]);
     places.any(|package| {
         let example = package.join("examples").join(name);
         example.is_dir() || example.with_extension("rs").exists()
@@ -194,7 +196,7 @@ fn wrong_commands_are_noticed() {
         "for t in a b; do RUST_LOG=debug milena topics create $t --shards 3; done",
         "milena check --quikc -- ./service",
         "cargo run -- produce t examples/data/missing.jsonl",
-        "cargo run -p milena --example missing",
+        "cargo run -p milena-examples --example missing",
     ] {
         assert_eq!((count(code, false), count(code, true)), (1, 1), "{code}");
     }

@@ -1,6 +1,6 @@
 //! Sends a purchase as Avro, and reads it in a processor. The cluster has its own schema registry.
 //!
-//! `cargo run -p milena-schemas --example avro`
+//! `cargo run -p milena-examples --example avro`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use milena::consumer::OffsetReset;

@@ -1,7 +1,7 @@
 //! A share group reads a topic as a queue. Each record gets its own task, and a failed one is
 //! delivered again.
 //!
-//! `cargo run -p milena --example queue`
+//! `cargo run -p milena-examples --example queue`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Sends one record and waits for it, and then many records at full speed.
 //!
-//! `cargo run -p milena --example produce`
+//! `cargo run -p milena-examples --example produce`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;

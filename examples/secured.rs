@@ -1,6 +1,6 @@
 //! Connects to a cluster with TLS, logins and ACLs, and shows the error of a wrong password.
 //!
-//! `cargo run -p milena --example secured`
+//! `cargo run -p milena-examples --example secured`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use milena::security::{Sasl, Tls};

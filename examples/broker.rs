@@ -1,7 +1,7 @@
 //! Starts a broker on a directory and prints its address. Shuts it down at the end of standard
 //! input.
 //!
-//! `cargo run -p milena-broker --example broker -- DIR [PORT] [every-batch|os|MILLISECONDS]`
+//! `cargo run -p milena-examples --example broker -- DIR [PORT] [every-batch|os|MILLISECONDS]`
 
 use std::io::{Read, Write};
 use std::time::Duration;

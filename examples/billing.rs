@@ -2,7 +2,7 @@
 //! prints what it has read and written.
 //!
 //! ```sh
-//! cargo build -p milena --example billing
+//! cargo build -p milena-examples --example billing
 //! milena check --topic orders:3 --topic invoices:3 --feed orders=examples/data/earthquakes.jsonl \
 //!     -- target/debug/examples/billing commit=after-work consumer.auto.offset.reset=earliest
 //! ```

@@ -1,8 +1,8 @@
 //! The service of the book's chapter "Write a service": it books each purchase in a database, and
 //! writes an invoice.
 //!
-//! Run it with `cargo run -p milena-schemas --example service`, and its test with
-//! `cargo test -p milena-schemas --example service`.
+//! Run it with `cargo run -p milena-examples --example service`, and its test with
+//! `cargo test -p milena-examples --example service`.
 
 use std::io;
 use std::path::PathBuf;
@@ -195,14 +195,14 @@ mod tests {
     #[test]
     fn book_quotes_this_file() -> io::Result<()> {
         let unindented = |text: &str| Vec::from_iter(text.lines().map(str::trim)).join("\n");
-        let chapter = std::fs::read_to_string("../../docs/service.md")?;
+        let chapter = std::fs::read_to_string("../docs/service.md")?;
         let samples = Vec::from_iter(
             chapter.split("```").filter_map(|part| part.strip_prefix("rust,ignore")),
         );
         assert!(!samples.is_empty());
         for sample in samples {
             assert!(
-                unindented(include_str!("service.rs")).contains(&unindented(sample)),
+                unindented(include_str!("main.rs")).contains(&unindented(sample)),
                 "{sample}"
             );
         }

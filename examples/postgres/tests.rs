@@ -349,7 +349,7 @@ fn book_quotes_these_programs() {
         include_str!("sink.sql"),
     ];
     let sources = sources.concat().replace("pub(crate) ", "");
-    let blocks = include_str!("../../../docs/batches.md").split("```").skip(1).step_by(2);
+    let blocks = include_str!("../../docs/batches.md").split("```").skip(1).step_by(2);
     let samples = Vec::from_iter(blocks.filter_map(|block| block.split_once('\n')));
     assert!(!samples.is_empty());
     for (_language, sample) in samples {

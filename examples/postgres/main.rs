@@ -3,8 +3,8 @@
 //!
 //! ```sh
 //! export KAFKA_BOOTSTRAP_SERVERS=localhost:9092 DATABASE_URL=postgres://postgres@localhost/postgres
-//! psql "$DATABASE_URL" -f interop/examples/postgres/sink.sql
-//! cargo run -p milena-interop --example postgres -- sink group.protocol=consumer
+//! psql "$DATABASE_URL" -f examples/postgres/sink.sql
+//! cargo run -p milena-examples --example postgres -- sink group.protocol=consumer
 //! ```
 //!
 //! The other program is `exactly-once`, with the tables of `exactly_once.sql`. The arguments after
@@ -17,12 +17,11 @@ mod database;
 mod exactly_once;
 mod probes;
 mod sink;
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests;
 
 use milena::BoxError;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Config;
 
@@ -49,7 +48,10 @@ async fn main() -> Result<(), BoxError> {
         return Err(format!("invalid DATABASE_URL: {error:?}").into());
     }
 
-    let mut terminate = signal(SignalKind::terminate())?;
+    #[cfg(unix)]
+    let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut terminate = tokio::signal::windows::ctrl_close()?;
     let shutdown = async move {
         tokio::select! {
             _ = terminate.recv() => {}

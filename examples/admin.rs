@@ -1,6 +1,6 @@
 //! Creates, changes and deletes a topic. A call for several items has a result for each.
 //!
-//! `cargo run -p milena --example admin`
+//! `cargo run -p milena-examples --example admin`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use milena::Admin;

@@ -1,7 +1,7 @@
 //! Loads a compacted topic into a table, becomes ready, and then follows the topic. docs/consume.md
 //! quotes this file.
 //!
-//! `cargo run -p milena --example table`
+//! `cargo run -p milena-examples --example table`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::collections::HashMap;
@@ -374,7 +374,7 @@ mod tests {
     #[test]
     fn book_quotes_this_file() -> TestResult {
         let unindented = |text: &str| Vec::from_iter(text.lines().map(str::trim)).join("\n");
-        let chapter = std::fs::read_to_string("../../docs/consume.md")?;
+        let chapter = std::fs::read_to_string("../docs/consume.md")?;
         let samples = Vec::from_iter(
             chapter.split("```").filter_map(|part| part.strip_prefix("rust,ignore")),
         );

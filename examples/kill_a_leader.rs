@@ -1,7 +1,7 @@
 //! Starts three brokers, kills the leader of a partition while a producer sends, and checks that no
 //! record is lost.
 //!
-//! `cargo run -p milena --example kill_a_leader`
+//! `cargo run -p milena-examples --example kill_a_leader`
 
 use milena::{Producer, Record};
 use milena_broker::EmbeddedCluster;

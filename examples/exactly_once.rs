@@ -1,6 +1,6 @@
 //! Turns each order into one invoice, although the first attempt ends before its commit.
 //!
-//! `cargo run -p milena --example exactly_once`
+//! `cargo run -p milena-examples --example exactly_once`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Sends and reads values as JSON. For a schema registry, see the crate `milena-schemas`.
 //!
-//! `cargo run -p milena --example json`
+//! `cargo run -p milena-examples --example json`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use milena::consumer::StartAt;

@@ -1,6 +1,6 @@
 //! A member of a group commits what it has handled, and the next member continues there.
 //!
-//! `cargo run -p milena --example group`
+//! `cargo run -p milena-examples --example group`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;

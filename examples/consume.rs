@@ -1,6 +1,6 @@
 //! Reads the last records of a partition, without a group.
 //!
-//! `cargo run -p milena --example consume`
+//! `cargo run -p milena-examples --example consume`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use milena::consumer::StartAt;

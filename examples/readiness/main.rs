@@ -1,6 +1,6 @@
 //! A readiness probe for a service that only produces. docs/produce.md quotes this file.
 //!
-//! `cargo run -p milena --example readiness`
+//! `cargo run -p milena-examples --example readiness`
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::time::Duration;
@@ -145,12 +145,12 @@ mod tests {
 
     #[test]
     fn book_quotes_this_file() -> TestResult {
-        let chapter = std::fs::read_to_string("../../docs/produce.md")?;
+        let chapter = std::fs::read_to_string("../docs/produce.md")?;
         let sample = chapter
             .split("```")
             .find_map(|part| part.strip_prefix("rust,ignore"))
             .ok_or("no sample")?;
-        assert!(include_str!("readiness.rs").contains(sample), "{sample}");
+        assert!(include_str!("main.rs").contains(sample), "{sample}");
         Ok(())
     }
 }
