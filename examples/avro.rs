@@ -28,22 +28,25 @@ async fn main() -> Result<(), milena::BoxError> {
     cluster.create_topic("purchases", 1, 1).await?;
     let registry = SchemaRegistry::new(&cluster.schema_registry_url().ok_or("no registry")?)?;
 
+    // The serializer registers the schema when it writes its first record.
     let serializer = AvroSerializer::new(&registry, Schema::new(Format::Avro, SCHEMA))?;
     let producer = Producer::builder(cluster.bootstrap()).build()?.typed(serializer);
     let sent = Purchase { item: "tea".to_owned(), cents: 450 };
     producer.send_and_wait(Record::to("purchases").key("Ana"), &sent).await?;
     println!("subjects: {:?}", registry.subjects().await?);
 
-    let deserializer = AvroDeserializer::new(&registry);
-    let done = Notify::new();
     let builder = Consumer::builder(cluster.bootstrap()).group("billing");
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["purchases"])?;
+
+    let deserializer = AvroDeserializer::new(&registry);
+    let done = Notify::new();
     let run = consumer.process(Order::ByKey).run_until(done.notified(), async |record| {
         // This waits while the registry is down. So an error is the record's fault, and no retry
         // can help.
         let received: Purchase =
             deserializer.value(&record).await.map_err(HandlerError::permanent)?;
+
         println!("{received:?}");
         assert_eq!(received, sent);
         done.notify_one();

@@ -31,6 +31,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut producer = Producer::builder(bootstrap.as_str()).set("client.id", "billing");
     let mut consumer =
         Consumer::builder(bootstrap.as_str()).set("client.id", "billing").group("billing");
+
     let mut commit = "auto".to_owned();
     for argument in std::env::args().skip(1) {
         let (name, value) = argument.split_once('=').ok_or("an argument must be NAME=VALUE")?;
@@ -41,12 +42,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             _ => return Err(format!("unknown argument `{argument}`").into()),
         }
     }
+
     let stop = stop_signal()?;
     note(format_args!("started"));
+
     match commit.as_str() {
         "auto" => bill(consumer.build()?, producer.build()?, false, stop).await?,
         "after-work" => {
-            bill(consumer.auto_commit(false).build()?, producer.build()?, true, stop).await?
+            bill(consumer.auto_commit(false).build()?, producer.build()?, true, stop).await?;
         }
         "processor" => bill_concurrently(consumer.build()?, producer.build()?, stop).await?,
         "transaction" => {
@@ -60,6 +63,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
         _ => return Err("commit must be auto, after-work, processor or transaction".into()),
     }
+
     note(format_args!("closed"));
     Ok(())
 }
@@ -71,6 +75,7 @@ async fn bill(
     stop: impl Future,
 ) -> Result<(), Box<dyn std::error::Error>> {
     consumer.subscribe(["orders"])?;
+
     let mut stop = std::pin::pin!(stop);
     let mut deliveries = JoinSet::new();
     loop {
@@ -79,18 +84,22 @@ async fn bill(
             _ = &mut stop => None,
         };
         let Some(orders) = polled else { break };
+
         for order in &orders {
             let order = order?;
             let delivery = producer.send(invoice_for(&order)).await?;
             deliveries.spawn(note_result(key_of(&order), delivery));
         }
+
         while let Some(result) = deliveries.try_join_next() {
             result??;
         }
+
+        // A commit before the acknowledgements would lose the invoices in a crash.
         if commits_after_work {
             wait_for(&mut deliveries).await?;
             match consumer.commit().await {
-                // A later commit covers the orders, or they come again.
+                // A later commit covers the orders, or they are redelivered.
                 Err(error)
                     if matches!(
                         error.kind(),
@@ -100,6 +109,8 @@ async fn bill(
             }
         }
     }
+
+    // Closing the consumer can commit, so every invoice must be acknowledged first.
     wait_for(&mut deliveries).await?;
     producer.close(CLOSE_TIMEOUT).await?;
     consumer.mark_handled();
@@ -127,15 +138,18 @@ async fn bill_exactly_once(mut session: TransactSession, stop: impl Future) -> m
             _ = &mut stop => None,
         };
         let Some(mut batch) = next else { break };
+
         note(format_args!("began"));
         for order in batch.records() {
             batch.send(invoice_for(&order?)).await?;
         }
+
         match batch.commit().await? {
             TransactionOutcome::Committed => note(format_args!("committed")),
             aborted => note(format_args!("aborted {aborted:?}")),
         }
     }
+
     session.close(CLOSE_TIMEOUT).await
 }
 

@@ -18,6 +18,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         Some("every-batch") => FsyncPolicy::EveryBatch,
         Some(millis) => FsyncPolicy::Interval(Duration::from_millis(millis.parse()?)),
     };
+
     let mut config = BrokerConfig::new(dir);
     config.listeners = vec![ListenerConfig::loopback(port)];
     config.fsync = fsync;
@@ -26,6 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let broker = runtime.block_on(Broker::start(config))?;
     writeln!(std::io::stdout(), "{}", broker.bootstrap())?;
 
+    // This blocks until standard input is closed, for example with Ctrl-D.
     let mut rest = Vec::new();
     std::io::stdin().read_to_end(&mut rest)?;
     runtime.block_on(broker.shutdown())?;

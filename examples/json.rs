@@ -13,12 +13,14 @@ use milena_broker::EmbeddedCluster;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("quakes", 1, 1).await?;
+
     let producer = Producer::builder(cluster.bootstrap()).build()?.typed(Json);
     let sent = Quake { place: "Lisbon".to_owned(), magnitude: 4.5 };
     producer.send_and_wait(Record::to("quakes").key(&sent.place), &sent).await?;
 
     let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
     consumer.assign([(TopicPartition::new("quakes", 0), StartAt::Beginning)])?;
+
     let record = consumer.stream().next().await.ok_or("the consumer was closed")??;
     let received: Quake = record.parse_value(serde_json::from_slice)?;
     println!("{received:?}");
@@ -32,6 +34,7 @@ struct Quake {
     magnitude: f64,
 }
 
+/// Writes a value as JSON into the producer's buffer, which is reused for each record.
 struct Json;
 
 impl<T: serde::Serialize + Sync> Serializer<T> for Json {

@@ -2,6 +2,8 @@
 //!
 //! Without arguments, it prints the page once. With `--serve`, it runs until it is stopped, for the
 //! Prometheus and the dashboard in release/monitoring.
+//!
+//! `cargo run -p milena-examples --example prometheus`
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
 use std::io::{self, BufRead, BufReader, Write};
@@ -42,8 +44,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("the metrics are at http://{}/metrics", listener.local_addr()?);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                respond(&stream, &page())
-                    .unwrap_or_else(|error| println!("a scrape has failed: {error}"));
+                if let Err(error) = respond(&stream, &page()) {
+                    println!("a scrape has failed: {error}");
+                }
             }
         });
     }
@@ -54,6 +57,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             break;
         }
     }
+
     print!("{}", page());
     consumer.close(Duration::from_secs(10)).await?;
     Ok(producer.close(Duration::from_secs(10)).await?)
@@ -64,6 +68,7 @@ fn respond(mut stream: &TcpStream, page: &str) -> io::Result<()> {
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     let _end_of_request =
         BufReader::new(stream).lines().map_while(Result::ok).find(String::is_empty);
+
     let content_type = Metrics::PROMETHEUS_CONTENT_TYPE;
     write!(
         stream,

@@ -29,8 +29,8 @@ impl TableReader {
         let lookup = Consumer::builder(bootstrap).build()?;
         let partitions = lookup.partitions_for(topic).await?;
         let partitions = partitions.iter().map(|info| TopicPartition::new(topic, info.partition));
-        let ends =
-            lookup.offsets_for(partitions.map(|partition| (partition, StartAt::End))).await?;
+        let queries = partitions.map(|partition| (partition, StartAt::End));
+        let ends = lookup.offsets_for(queries).await?;
 
         let consumer = Consumer::builder(bootstrap)
             .isolation_level(IsolationLevel::ReadCommitted)
@@ -39,13 +39,9 @@ impl TableReader {
         let mut reader = Self { consumer, topic: topic.to_owned(), partition_count: 0, table };
         reader.assign(ends.len())?;
 
+        let control = reader.consumer.control();
         for (partition, end) in ends {
-            while reader
-                .consumer
-                .control()
-                .position(&partition)
-                .is_none_or(|position| position < end)
-            {
+            while control.position(&partition).is_none_or(|position| position < end) {
                 reader.read().await?;
             }
         }
@@ -170,7 +166,10 @@ mod tests {
         fn load(&self) -> impl Future<Output = TestResult<TableReader>> + use<> {
             let bootstrap = self.bootstrap.clone();
             let table = Arc::clone(&self.table);
-            async move { Ok(timeout(PATIENCE, TableReader::load(&bootstrap, TOPIC, table)).await??) }
+            async move {
+                let loading = TableReader::load(&bootstrap, TOPIC, table);
+                Ok(timeout(PATIENCE, loading).await??)
+            }
         }
 
         /// Returns the entries of the table as `key=value`, sorted by key.

@@ -17,8 +17,9 @@ pub(crate) async fn insert(
         amounts.push(cents);
     }
 
-    let sql = "insert into payments select * from unnest($1::text[], $2::bigint[]) on conflict do \
-        nothing";
+    // A redelivered payment is already in the table, so a conflict is not an error.
+    let sql = "insert into payments select * from unnest($1::text[], $2::bigint[])
+               on conflict do nothing";
     client.execute(sql, &[&ids, &amounts]).await.map_err(classify)?;
     Ok(())
 }

@@ -20,6 +20,7 @@ pub(crate) async fn run(config: &Config, shutdown: impl Future) -> milena::Resul
     let mut consumer =
         config.apply_settings(builder.auto_offset_reset(OffsetReset::None)).build()?;
     consumer.subscribe(["payments"])?;
+
     let mut partitions = consumer.into_partitions();
     let mut shutdown = pin!(shutdown);
     loop {
@@ -28,13 +29,16 @@ pub(crate) async fn run(config: &Config, shutdown: impl Future) -> milena::Resul
             _ = &mut shutdown => None,
         };
         let Some(mut reader) = next else { return partitions.close(Duration::from_secs(10)).await };
+
+        // After an error the task drops its reader, and `next` returns a new one for the partition.
         let control = partitions.control();
         let url = config.database_url.clone();
         tokio::spawn(async move {
             tokio::select! {
                 () = reader.revoked() => {}
                 result = copy(&mut reader, &control, &url) => if let Err(error) = result {
-                    tracing::warn!("restarting the reader of {}: {error}", reader.topic_partition());
+                    let partition = reader.topic_partition();
+                    tracing::warn!("restarting the reader of {partition}: {error}");
                 }
             }
         });
@@ -47,9 +51,12 @@ async fn copy(
     url: &str,
 ) -> Result<(), HandlerError> {
     let mut client = timeout(DATABASE_TIMEOUT, connect(url)).await??;
+
+    // The offset in the database decides where to start, whatever the group has committed.
     let stored =
         timeout(DATABASE_TIMEOUT, lock_offset(&client, reader.topic_partition())).await??;
     control.seek(reader.topic_partition(), stored.map_or(StartAt::Beginning, StartAt::Offset))?;
+
     while let Some(records) = reader.poll().await? {
         timeout(DATABASE_TIMEOUT, store(&mut client, reader.topic_partition(), &records)).await??;
     }
@@ -58,34 +65,37 @@ async fn copy(
 
 async fn store(
     client: &mut Client,
-    of: &TopicPartition,
+    partition: &TopicPartition,
     polled: &ConsumerRecords,
 ) -> Result<(), HandlerError> {
     let mut transaction = client.transaction().await?;
-    let stored = lock_offset(transaction.client(), of).await?.unwrap_or(0);
+
+    // Another owner of the partition may have stored some of these records in the meantime.
+    let stored = lock_offset(transaction.client(), partition).await?.unwrap_or(0);
     let mut records = polled.iter().collect::<milena::Result<Vec<_>>>()?;
     records.retain(|record| record.offset >= stored);
     insert_or_reject(&mut transaction, &records).await?;
+
     let sql = "update offsets set next_offset = $3 where topic = $1 and partition = $2";
-    transaction
-        .execute(sql, &[&&*of.topic, &of.partition, &stored.max(polled.next_offset)])
-        .await?;
+    let next_offset = stored.max(polled.next_offset);
+    transaction.execute(sql, &[&&*partition.topic, &partition.partition, &next_offset]).await?;
     Ok(transaction.commit().await?)
 }
 
 /// Creates or locks the partition's row until the end of the transaction, and returns its offset.
 async fn lock_offset(
     client: &Client,
-    of: &TopicPartition,
+    partition: &TopicPartition,
 ) -> Result<Option<i64>, tokio_postgres::Error> {
     let sql = "insert into offsets values ($1, $2) on conflict (topic, partition)
                do update set next_offset = offsets.next_offset returning next_offset";
-    client.query_one(sql, &[&&*of.topic, &of.partition]).await?.try_get(0)
+    client.query_one(sql, &[&&*partition.topic, &partition.partition]).await?.try_get(0)
 }
 
 async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
     tokio::spawn(connection);
+
     // The server ends what this process has abandoned, for example because it is frozen.
     client.batch_execute("set statement_timeout = '10s'").await?;
     client.batch_execute("set idle_in_transaction_session_timeout = '10s'").await?;
@@ -99,6 +109,7 @@ async fn insert_or_reject(
 ) -> Result<(), HandlerError> {
     let mut parts = vec![all];
     while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
+        // A failed statement aborts the whole transaction, unless it ran within a savepoint.
         let savepoint = transaction.savepoint("part").await?;
         let error = match insert(savepoint.client(), part).await {
             Ok(()) => {
@@ -109,6 +120,7 @@ async fn insert_or_reject(
             Err(outage) => return Err(outage),
         };
         savepoint.rollback().await?;
+
         if let [bad] = part {
             let sql = "insert into dead_letters values ($1, $2, $3, $4, $5, $6)";
             let topic = &*bad.topic;

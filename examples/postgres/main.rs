@@ -2,7 +2,8 @@
 //! `payments` to PostgreSQL.
 //!
 //! ```sh
-//! export KAFKA_BOOTSTRAP_SERVERS=localhost:9092 DATABASE_URL=postgres://postgres@localhost/postgres
+//! export KAFKA_BOOTSTRAP_SERVERS=localhost:9092
+//! export DATABASE_URL=postgres://postgres@localhost/postgres
 //! psql "$DATABASE_URL" -f examples/postgres/sink.sql
 //! cargo run -p milena-examples --example postgres -- sink group.protocol=consumer
 //! ```
@@ -32,6 +33,7 @@ async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let mut arguments = std::env::args().skip(1);
     let program = arguments.next().ok_or(USAGE)?;
+
     let variable =
         |name| std::env::var(name).map_err(|error| format!("cannot read {name}: {error}"));
     let mut config = Config {
@@ -43,6 +45,7 @@ async fn main() -> Result<(), BoxError> {
         let (name, value) = argument.split_once('=').ok_or(USAGE)?;
         config.settings.push((name.to_owned(), value.to_owned()));
     }
+
     // Both programs would take a malformed URL for an outage, and retry forever.
     if let Err(error) = config.database_url.parse::<tokio_postgres::Config>() {
         return Err(format!("invalid DATABASE_URL: {error:?}").into());
@@ -58,6 +61,7 @@ async fn main() -> Result<(), BoxError> {
             _ = tokio::signal::ctrl_c() => {}
         }
     };
+
     match program.as_str() {
         "sink" => {
             let address = variable("PROBE_ADDRESS").unwrap_or_else(|_| "0.0.0.0:8080".to_owned());

@@ -20,6 +20,7 @@ pub(crate) async fn run(
 ) -> Result<(), BoxError> {
     let pool = create_pool(&config.database_url)?;
     let producer = Producer::builder(&config.bootstrap).build()?;
+
     let builder = Consumer::builder(&config.bootstrap).group("payments-sink");
     let mut consumer =
         config.apply_settings(builder.auto_offset_reset(OffsetReset::Earliest)).build()?;
@@ -32,9 +33,11 @@ pub(crate) async fn run(
         .dead_letter(&producer, "payments.dlq");
     tokio::spawn(answer_probes(probes, sink.control()));
 
-    sink.run_until(shutdown, async |batch| Ok(milena::dependency(store(&pool, &batch)).await?))
-        .await?;
-    Ok(())
+    let run = sink.run_until(shutdown, async |batch| {
+        milena::dependency(store(&pool, &batch)).await?;
+        Ok(())
+    });
+    Ok(run.await?)
 }
 
 async fn store(pool: &Pool, records: &[ConsumerRecord]) -> Result<(), HandlerError> {

@@ -37,7 +37,8 @@ const SLOW_LARGE_INSERTS: &str = "
         if (select count(*) from added) > 300 then perform pg_sleep(60); end if;
         return null;
     end $$;
-    create trigger slow after insert on payments referencing new table as added execute function delay()";
+    create trigger slow after insert on payments referencing new table as added
+        execute function delay()";
 
 struct Fixture {
     postgres: Postgres,

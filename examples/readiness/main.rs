@@ -1,51 +1,23 @@
-//! A readiness probe for a service that only produces. docs/produce.md quotes this file.
+//! A readiness probe for a service that only produces.
 //!
 //! `cargo run -p milena-examples --example readiness`
 #![allow(clippy::print_stdout, reason = "an example")]
+
+mod probe;
 
 use std::time::Duration;
 
 use milena::{BoxError, Producer};
 use milena_broker::EmbeddedCluster;
-use tokio::time::{Instant, timeout_at};
 
-struct ReadinessProbe {
-    producer: Producer,
-    topic: String,
-    failed_records: f64,
-}
-
-impl ReadinessProbe {
-    async fn check(&mut self, timeout: Duration) -> Result<(), BoxError> {
-        let deadline = Instant::now() + timeout;
-
-        // Records that a broker has refused are no longer queued, so `flush` would not report them.
-        let failed_before = self.failed_records;
-        self.failed_records = self.producer.metrics().get("record-error-total").unwrap_or(0.0);
-        if self.failed_records > failed_before {
-            return Err("records have failed since the last check".into());
-        }
-
-        // A metadata request shows even an idle producer whether the cluster answers.
-        let metadata = self.producer.metadata();
-        let version = metadata.view().version;
-        metadata.refresh();
-        timeout_at(deadline, metadata.changed(version)).await.map_err(|_| "no broker answers")?;
-
-        let partitions = timeout_at(deadline, self.producer.partitions_for(&self.topic)).await;
-        partitions.map_err(|_| "the topic is not available")??;
-
-        let flushed = timeout_at(deadline, self.producer.flush()).await;
-        Ok(flushed.map_err(|_| "queued records are not being delivered")??)
-    }
-}
+use crate::probe::ReadinessProbe;
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("orders", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).build()?;
-    let mut probe = ReadinessProbe { producer, topic: "orders".to_owned(), failed_records: 0.0 };
+    let mut probe = ReadinessProbe::new(producer, "orders");
 
     println!("while the broker runs: {:?}", probe.check(Duration::from_secs(3)).await);
     cluster.kill(1)?;
@@ -58,6 +30,7 @@ mod tests {
     use milena::{ErrorCode, Record};
     use milena_broker::{Intercept, InterceptAction};
     use milena_protocol::ApiKey;
+    use tokio::time::Instant;
 
     use super::*;
 
@@ -73,7 +46,7 @@ mod tests {
             .await?;
         cluster.create_topic("orders", 1, 1).await?;
         let producer = Producer::builder(cluster.bootstrap()).build()?;
-        Ok((cluster, ReadinessProbe { producer, topic: "orders".to_owned(), failed_records: 0.0 }))
+        Ok((cluster, ReadinessProbe::new(producer, "orders")))
     }
 
     /// Repeats the check until it fails for this reason, because on a busy machine an earlier step
@@ -144,13 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn book_quotes_this_file() -> TestResult {
+    fn book_quotes_the_probe() -> TestResult {
         let chapter = std::fs::read_to_string("../docs/produce.md")?;
         let sample = chapter
             .split("```")
             .find_map(|part| part.strip_prefix("rust,ignore"))
             .ok_or("no sample")?;
-        assert!(include_str!("main.rs").contains(sample), "{sample}");
+        let source = include_str!("probe.rs").replace("pub(crate) ", "");
+        assert!(source.contains(sample), "{sample}");
         Ok(())
     }
 }

@@ -152,6 +152,7 @@ mod tests {
         for topic in ["purchases", "purchases.dlq", "invoices"] {
             cluster.create_topic(topic, 1, 1).await?;
         }
+
         let bootstrap = cluster.bootstrap();
         let registry = SchemaRegistry::new(&cluster.schema_registry_url().ok_or("no registry")?)?;
         let schema = Schema::new(Format::Avro, include_str!("purchase.avsc"));
@@ -166,14 +167,17 @@ mod tests {
         let stop = Notify::new();
         let service =
             serve(&bootstrap, &registry, Database(ledger.clone()), probes, stop.notified());
+
         let scenario = async {
             wait_for_status(address, "200").await?;
+
             // The first purchase is invalid.
             for id in 0..=30 {
                 shop.send_and_wait(Record::to("purchases"), &Purchase { id, cents: id * 100 })
                     .await?;
             }
             wait_for_status(address, "503").await?;
+
             std::fs::create_dir(&ledger)?;
             cluster.wait_for_records("invoices", 30).await?;
             stop.notify_one();
@@ -201,10 +205,7 @@ mod tests {
         );
         assert!(!samples.is_empty());
         for sample in samples {
-            assert!(
-                unindented(include_str!("main.rs")).contains(&unindented(sample)),
-                "{sample}"
-            );
+            assert!(unindented(include_str!("main.rs")).contains(&unindented(sample)), "{sample}");
         }
         Ok(())
     }
