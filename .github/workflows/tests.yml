@@ -47,8 +47,9 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install
       - uses: Swatinem/rust-cache@v2
-      - name: Run the first tier of tests
+      - name: Run the first tier of tests, and the examples
         run: |
           # The default of macOS is only 256 open files.
           if [ "$RUNNER_OS" = macOS ]; then ulimit -n 10240; fi
           cargo test --locked --no-fail-fast
+          cargo test --locked --no-fail-fast -p milena-examples -p milena-workspace-features
