@@ -1,4 +1,4 @@
-//! The change that fixes a finding, in the words of the client's library.
+//! The advice of a finding: the change that fixes it, with the names of the client's library.
 
 use crate::faults::journal::ClientName;
 
@@ -48,7 +48,7 @@ const FRANZ_GO_TIMEOUT: &str = "Try kgo.RequestTimeoutOverhead(2 * time.Second),
 /// metadata after a timeout.
 const KAFKAJS_TIMEOUT: &str =
     "Try requestTimeout: 6000, and metadataMaxAge: 5000 for the producer and the consumer.";
-/// Hides the row for any library.
+/// Gives no advice for one library, although there is a row for [`Any`].
 const NO_ADVICE: &str = "";
 
 /// The first row that fits is the advice.
@@ -121,10 +121,10 @@ fn library_of(client: &ClientName) -> ClientLibrary {
 /// Returns the advice for a client; `None` if no change is known to help with its library.
 pub(super) fn advice(advice_kind: AdviceKind, client: Option<&ClientName>) -> Option<&'static str> {
     let library = client.map_or(Any, library_of);
-    let fits = |row: &&(AdviceKind, ClientLibrary, &str)| {
-        row.0 == advice_kind && [library, Any].contains(&row.1)
-    };
-    ADVICE.iter().find(fits).map(|(_, _, text)| *text).filter(|text| *text != NO_ADVICE)
+    let (_, _, text) = ADVICE.iter().find(|(kind, row_library, _)| {
+        *kind == advice_kind && [library, Any].contains(row_library)
+    })?;
+    (*text != NO_ADVICE).then_some(*text)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use super::{left_open, reads, stalls, writes};
 use crate::cluster::scenario::PlayedScenario;
 use crate::faults::journal::{ClientAction, ClientIndex};
 
+/// The timeline has at most this many steps. The length of a step is a multiple of [`MIN_STEP_MS`].
 const MAX_STEPS: u64 = 600;
 const MIN_STEP_MS: u64 = 250;
 
@@ -28,25 +29,29 @@ pub(super) fn derive_report(facts: &ReportInput, mut gaps: Vec<String>) -> Repor
     findings.extend(left_open::members(facts));
     findings.extend(facts.scenarios.iter().filter_map(scenario_finding));
     findings.sort_by_key(|finding| (!finding.fails, finding.kind));
+
     if facts.journal.dropped > 0 {
         gaps.push(format!(
             "the journal was full, and has dropped {}: use a shorter run",
             count_of(facts.journal.dropped, "event")
         ));
     }
+
     let (clients, timeline) = summarize(facts);
     if clients.is_empty() && findings.is_empty() && gaps.is_empty() {
         let summary = "No client wrote or read a record since the journal started.".to_owned();
         findings.push(Finding::new(FindingKind::NotTested, None, 0, summary));
     }
-    let verdicts = findings.iter().map(|finding| match finding.kind {
+
+    let verdict_of = |finding: &Finding| match finding.kind {
         _ if finding.fails => Verdict::Failed,
         FindingKind::NotTested => Verdict::NotTested,
         FindingKind::Stalled => Verdict::Slow,
         _ => Verdict::Passed,
-    });
-    let verdict = verdicts
-        .fold(if gaps.is_empty() { Verdict::Passed } else { Verdict::Incomplete }, Verdict::max);
+    };
+    let best_possible = if gaps.is_empty() { Verdict::Passed } else { Verdict::Incomplete };
+    let verdict = findings.iter().map(verdict_of).fold(best_possible, Verdict::max);
+
     Report {
         verdict,
         started_at_unix_ms: facts.journal.started_at_unix_ms,
@@ -61,13 +66,10 @@ pub(super) fn derive_report(facts: &ReportInput, mut gaps: Vec<String>) -> Repor
 
 fn scenario_finding(played: &PlayedScenario) -> Option<Finding> {
     if let Some(reason) = &played.not_tested {
-        return Some(Finding::new(
-            FindingKind::NotTested,
-            None,
-            0,
-            format!("{} was not tested: {reason}.", played.scenario),
-        ));
+        let summary = format!("{} was not tested: {reason}.", played.scenario);
+        return Some(Finding::new(FindingKind::NotTested, None, 0, summary));
     }
+
     let (client, waited) = played.stalled_client.as_ref()?;
     let summary = format!(
         "{client} did not work again within {} after {} had healed.",
@@ -83,15 +85,18 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
     let journal = &facts.journal;
     let step_ms = (journal.now / MAX_STEPS / MIN_STEP_MS + 1) * MIN_STEP_MS;
     let step_of = |at: u64| usize::try_from(at.min(journal.now) / step_ms).unwrap_or(0);
+
     let mut clients = BTreeMap::<ClientIndex, (ClientSummary, ClientRate)>::new();
     for event in &journal.events {
-        let (
-            Some(client),
-            ClientAction::Append(_) | ClientAction::Fetch(_) | ClientAction::Commit(_),
-        ) = (event.client, &event.action)
-        else {
+        let Some(client) = event.client else { continue };
+        let is_work = matches!(
+            event.action,
+            ClientAction::Append(_) | ClientAction::Fetch(_) | ClientAction::Commit(_)
+        );
+        if !is_work {
             continue;
-        };
+        }
+
         let (summary, rate) = clients.entry(client).or_insert_with(|| {
             let name = facts.name(client);
             let steps = vec![0; step_of(journal.now) + 1];
@@ -102,6 +107,7 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
             };
             (ClientSummary { name, ..ClientSummary::default() }, rate)
         });
+
         match &event.action {
             ClientAction::Append(append) if !append.is_duplicate => {
                 summary.records_written += append.records();
@@ -119,23 +125,36 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
             _ => {}
         }
     }
+
     let faults = journal.faults.iter().map(|fault| FaultSpan {
         description: fault.what.clone(),
         brokers: fault.scope.brokers().to_vec(),
         from_ms: fault.from,
         to_ms: fault.to,
     });
-    let mut current = BTreeMap::new();
-    let leaders = journal.leaders.iter().filter_map(|seen| {
-        let topic = &facts.logs.get(&seen.partition)?.topic;
-        let is_new = current.insert(seen.partition, seen.leader) != Some(seen.leader);
-        is_new.then(|| LeaderChange {
-            at_ms: seen.at,
-            topic: topic.clone(),
-            partition: seen.partition.number,
-            leader: seen.leader,
-        })
-    });
+    let leaders = leader_changes(facts);
     let (clients, rates) = clients.into_values().unzip();
-    (clients, Timeline { step_ms, faults: faults.collect(), leaders: leaders.collect(), rates })
+    (clients, Timeline { step_ms, faults: faults.collect(), leaders, rates })
+}
+
+/// Returns the first leader of each partition, and each change. A new epoch of the same leader is
+/// not a change.
+fn leader_changes(facts: &ReportInput) -> Vec<LeaderChange> {
+    let mut current = BTreeMap::new();
+    let mut changes = Vec::new();
+
+    for seen in &facts.journal.leaders {
+        let Some(log) = facts.logs.get(&seen.partition) else { continue };
+        let previous = current.insert(seen.partition, seen.leader);
+        if previous != Some(seen.leader) {
+            changes.push(LeaderChange {
+                at_ms: seen.at,
+                topic: log.topic.clone(),
+                partition: seen.partition.number,
+                leader: seen.leader,
+            });
+        }
+    }
+
+    changes
 }

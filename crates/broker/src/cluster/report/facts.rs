@@ -98,6 +98,7 @@ pub(super) fn join_places(mut places: Vec<Evidence>) -> Vec<Evidence> {
     places.sort_by(|a, b| {
         (&a.topic, a.partition, a.offsets).cmp(&(&b.topic, b.partition, b.offsets))
     });
+
     places.dedup_by(|next, joined| {
         let is_same_partition = (&next.topic, next.partition) == (&joined.topic, joined.partition);
         match (&mut joined.offsets, next.offsets) {
@@ -109,9 +110,11 @@ pub(super) fn join_places(mut places: Vec<Evidence>) -> Vec<Evidence> {
             (None, None) if is_same_partition => {}
             _ => return false,
         }
+
         joined.to_ms = joined.to_ms.max(next.to_ms);
         true
     });
+
     places
 }
 
@@ -120,10 +123,8 @@ pub(super) fn name_places(places: &[Evidence]) -> String {
     let mut names: Vec<String> =
         places.iter().take(MAX_NAMED_PLACES).map(Evidence::to_string).collect();
     if places.len() > MAX_NAMED_PLACES {
-        names.push(format!(
-            "and {}",
-            count_of((places.len() - MAX_NAMED_PLACES) as u64, "more place")
-        ));
+        let more = (places.len() - MAX_NAMED_PLACES) as u64;
+        names.push(format!("and {}", count_of(more, "more place")));
     }
     names.join("; ")
 }

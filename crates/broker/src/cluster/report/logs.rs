@@ -1,4 +1,5 @@
-//! [`LogSummary`]: what a partition has in the end. The report compares the journal with it.
+//! [`LogSummary`]: what a partition contains at the end of a run. The report compares the journal
+//! with it.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -40,8 +41,22 @@ pub(super) struct TransactionSummary {
     pub(super) producer_id: i64,
     /// From its first record to its marker, or to the end of the log.
     pub(super) offsets: Range<i64>,
-    /// Whether it was committed, with the timestamp of the marker. `None` while it is open.
-    pub(super) end: Option<(bool, i64)>,
+    /// `None` while it is open.
+    pub(super) marker: Option<Marker>,
+}
+
+impl TransactionSummary {
+    pub(super) fn is_committed(&self) -> bool {
+        self.marker.is_some_and(|marker| marker.is_commit)
+    }
+}
+
+/// The control record that ends a transaction.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Marker {
+    pub(super) is_commit: bool,
+    /// Milliseconds since the epoch.
+    pub(super) timestamp: i64,
 }
 
 #[derive(Debug, Clone)]
@@ -54,37 +69,38 @@ pub(super) struct RecordDigest {
 }
 
 impl LogSummary {
-    /// Blocking.
+    /// Reads the whole log. Blocking.
     pub(super) fn read(view: &PartitionView<'_>, with_records: bool) -> ReadResult<Self> {
         let offsets = view.log.log_start_offset()..view.log.log_end_offset();
         let mut log = Self { offsets: offsets.clone(), ..Self::default() };
+
+        // The position in `transactions` of each producer's open transaction.
         let mut open = BTreeMap::<i64, usize>::new();
         read_batches(view, offsets, &mut |batch| {
             let header = batch.header();
             if batch.is_control() {
-                if let Some(ended) = open
-                    .remove(&header.producer_id)
-                    .and_then(|index| log.transactions.get_mut(index))
+                if let Some(index) = open.remove(&header.producer_id)
+                    && let Some(ended) = log.transactions.get_mut(index)
                 {
+                    let is_commit = batch.control_type()? == Some(ControlType::Commit);
                     ended.offsets.end = header.base_offset;
-                    ended.end = Some((
-                        batch.control_type()? == Some(ControlType::Commit),
-                        header.max_timestamp,
-                    ));
+                    ended.marker = Some(Marker { is_commit, timestamp: header.max_timestamp });
                 }
                 return Ok(true);
             }
+
             let transaction = header.attributes.is_transactional().then(|| {
                 *open.entry(header.producer_id).or_insert_with(|| {
                     let offsets = header.base_offset..log.offsets.end;
                     log.transactions.push(TransactionSummary {
                         producer_id: header.producer_id,
                         offsets,
-                        end: None,
+                        marker: None,
                     });
                     log.transactions.len() - 1
                 })
             });
+
             log.batches.push(BatchSummary {
                 offsets: header.base_offset..header.next_offset(),
                 leader_epoch: header.partition_leader_epoch,
@@ -94,6 +110,7 @@ impl LogSummary {
             if !with_records {
                 return Ok(true);
             }
+
             for record in batch.records(MAX_BATCH_INFLATED)? {
                 let record = record?;
                 let state = FixedState::default();
@@ -103,6 +120,7 @@ impl LogSummary {
                     .fold(state.hash_one((&record.key, &record.value)), |hash, header| {
                         state.hash_one((hash, header.key, header.value))
                     });
+
                 // A copy, so that the values need not stay in memory.
                 let key = record.key.as_deref().map(Bytes::copy_from_slice);
                 log.records.push(RecordDigest {
@@ -114,6 +132,7 @@ impl LogSummary {
             }
             Ok(true)
         })?;
+
         Ok(log)
     }
 
@@ -130,9 +149,7 @@ impl LogSummary {
 
     /// Whether a batch is outside of transactions, or in a committed one.
     pub(super) fn is_committed(&self, batch: &BatchSummary) -> bool {
-        batch
-            .transaction
-            .is_none_or(|index| matches!(self.transactions[index].end, Some((true, _))))
+        batch.transaction.is_none_or(|index| self.transactions[index].is_committed())
     }
 
     pub(super) fn committed_records(&self) -> impl Iterator<Item = &RecordDigest> {
@@ -149,16 +166,14 @@ impl LogSummary {
         if first >= self.offsets.end {
             return Some(false);
         }
-        match self.batches_in(first..first + 1).next() {
-            Some(batch) => Some(append.epochs.contains(&batch.leader_epoch)),
-            None if self
-                .transactions
-                .iter()
-                .any(|txn| txn.end.is_some() && txn.offsets.end == first) =>
-            {
-                Some(false)
-            }
-            None => None,
+
+        if let Some(batch) = self.batches_in(first..first + 1).next() {
+            return Some(append.epochs.contains(&batch.leader_epoch));
         }
+
+        // `batches` has no markers. If one has this offset, it has replaced the append.
+        let is_marker =
+            self.transactions.iter().any(|txn| txn.marker.is_some() && txn.offsets.end == first);
+        if is_marker { Some(false) } else { None }
     }
 }

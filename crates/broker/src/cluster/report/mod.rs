@@ -86,38 +86,44 @@ impl ReportRequest<'_> {
         {
             return Err(ClusterError::UnknownTopic(input.clone()));
         }
+
         // The journal first: the logs must not be older than its last append.
         let Some(journal) = cluster.journal.copy() else {
-            let gap =
-                "the journal is off: start the journal, or play a scenario, before the clients \
-                work"
-                    .to_owned();
-            return Ok(derive_report(&ReportInput::default(), vec![gap]));
+            let gap = "the journal is off: start the journal, or play a scenario, before the \
+                       clients work";
+            return Ok(derive_report(&ReportInput::default(), vec![gap.to_owned()]));
         };
+
+        // Retries are recognized by their content, so the records of these topics are needed.
         let unacknowledged = journal.events.iter().filter_map(|event| match &event.action {
             ClientAction::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
             _ => None,
         });
         let with_retries: BTreeSet<Uuid> = unacknowledged.collect();
+
         let scenarios = cluster.plays.played.lock().clone();
         let mut facts = ReportInput { journal, scenarios, expected, ..ReportInput::default() };
         let mut gaps = Vec::new();
         let state = cluster.registry.cluster_state();
+
+        // Wait for a missing leader only once, or each further partition without one would add
+        // 30 s.
         let mut has_waited = false;
         for (name, topic) in state.topics.iter().filter(|(name, _)| !is_internal_topic(name)) {
             let has_keys =
                 facts.expected.keys.iter().any(|(input, output)| name == input || name == output);
             let with_records = has_keys || with_retries.contains(&topic.id);
+
             for number in (0..).take(topic.partitions.len()) {
-                let read = match has_waited && cluster.leader_replica(name, number).is_none() {
-                    true => Err(format!("{name}-{number} has no leader")),
-                    false => {
-                        let read = cluster.read_partition(name, number, move |view| {
-                            LogSummary::read(view, with_records)
-                        });
-                        read.await.map_err(|error| error.to_string())
-                    }
+                let read = if has_waited && cluster.leader_replica(name, number).is_none() {
+                    Err(format!("{name}-{number} has no leader"))
+                } else {
+                    let read = cluster.read_partition(name, number, move |view| {
+                        LogSummary::read(view, with_records)
+                    });
+                    read.await.map_err(|error| error.to_string())
                 };
+
                 match read {
                     Ok(log) => {
                         facts.logs.insert(
@@ -138,6 +144,7 @@ impl ReportRequest<'_> {
                 }
             }
         }
+
         let derived = cluster.runtime.run(blocking(move || derive_report(&facts, gaps))).await;
         Ok(derived.map_err(|_| crate::BrokerError::Cancelled)?)
     }

@@ -54,12 +54,13 @@ impl Pause {
 
     fn overlaps_fault(&self, facts: &ReportInput) -> bool {
         facts.journal.faults.iter().any(|fault| {
+            if fault.from > self.at {
+                return false;
+            }
+
             // After its first success following a fault, a client may need a long time for its
             // backlog. That is work, not a stall.
-            fault.from <= self.at
-                && fault
-                    .to
-                    .is_none_or(|to| self.previous_at <= to && self.wanted_at <= to + MIN_STALL)
+            fault.to.is_none_or(|to| self.previous_at <= to && self.wanted_at <= to + MIN_STALL)
         })
     }
 }
@@ -87,49 +88,73 @@ impl Stall {
     }
 }
 
+/// The pauses of a client outside of faults.
+#[derive(Default)]
+struct UsualPauses {
+    samples: u32,
+    longest: Millis,
+}
+
+/// The stalls of each client, by the way in which they were detected.
+type StallsByClient = BTreeMap<(ClientIndex, WorkIndicator), Vec<Stall>>;
+
+/// Finds the pauses that are at least `floor` long, and twice as long as the client's usual ones.
+fn find_stalls(facts: &ReportInput, floor: Millis) -> StallsByClient {
+    let pauses = pauses(facts);
+    let mut usual = HashMap::<(ClientIndex, WorkIndicator), UsualPauses>::new();
+    let mut busy = HashMap::<ClientIndex, Vec<Range<Millis>>>::new();
+    let mut stalls = StallsByClient::new();
+
+    for &pause in &pauses {
+        let usual = usual.entry((pause.client, pause.measure)).or_default();
+        if !pause.overlaps_fault(facts) {
+            usual.samples += 1;
+            usual.longest = usual.longest.max(pause.length());
+            continue;
+        }
+
+        let threshold = floor.max(usual.longest.saturating_mul(2));
+        let is_long = |since: Millis| pause.at.saturating_sub(since) >= threshold;
+        let waits_since = pause.wanted_at.max(pause.previous_at);
+        if usual.samples < MIN_SAMPLES || !is_long(waits_since) {
+            continue;
+        }
+
+        // Leave out the time in which the cluster could not serve the client, and the time in which
+        // a reader was busy with its earlier records.
+        let mut since = waits_since.max(servable_at(facts, &pause));
+        if pause.measure == WorkIndicator::Backlog {
+            let times = busy
+                .entry(pause.client)
+                .or_insert_with(|| busy_times(facts, &pauses, pause.client));
+            let overlaps = times
+                .iter()
+                .map(|time| time.end.min(pause.at).saturating_sub(time.start.max(since)));
+            since += overlaps.sum::<Millis>();
+        }
+
+        if is_long(since) {
+            stalls.entry((pause.client, pause.measure)).or_default().push(Stall { pause, since });
+        }
+    }
+
+    stalls
+}
+
 pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
     let limit = facts.expected.max_stall.map(to_millis);
     let floor = limit.map_or(MIN_STALL, |limit| limit.saturating_add(1).min(MIN_STALL));
-    let mut usual = HashMap::<(ClientIndex, WorkIndicator), (u32, Millis)>::new();
-    let mut stalls = BTreeMap::<(ClientIndex, WorkIndicator), Vec<Stall>>::new();
-    let pauses = pauses(facts);
-    let mut busy = HashMap::<ClientIndex, Vec<Range<Millis>>>::new();
-    for &pause in &pauses {
-        let (samples, longest) = usual.entry((pause.client, pause.measure)).or_default();
-        if !pause.overlaps_fault(facts) {
-            *samples = *samples + 1;
-            *longest = (*longest).max(pause.length());
-            continue;
-        }
-        let is_long =
-            |since: Millis| pause.at.saturating_sub(since) >= floor.max(longest.saturating_mul(2));
-        let waits_since = pause.wanted_at.max(pause.previous_at);
-        if *samples >= MIN_SAMPLES && is_long(waits_since) {
-            let mut since = waits_since.max(servable_at(facts, &pause));
-            if pause.measure == WorkIndicator::Backlog {
-                let times = busy
-                    .entry(pause.client)
-                    .or_insert_with(|| busy_times(facts, &pauses, pause.client));
-                let overlaps = times
-                    .iter()
-                    .map(|time| time.end.min(pause.at).saturating_sub(time.start.max(since)));
-                since += overlaps.sum::<Millis>();
-            }
-            if is_long(since) {
-                stalls
-                    .entry((pause.client, pause.measure))
-                    .or_default()
-                    .push(Stall { pause, since });
-            }
-        }
-    }
+    let stalls = find_stalls(facts, floor);
+
     let longest = |stalls: &[Stall]| stalls.iter().map(Stall::length).max().unwrap_or(0);
     let certain = stalls.iter().filter(|((_, measure), _)| *measure != WorkIndicator::Silence);
     let certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
+
     // A program that reads nothing also writes nothing, so report the two as one stall.
     let reported = stalls.iter().filter(|((_, measure), stalls)| {
         *measure != WorkIndicator::Silence || longest(stalls) > certain * 2
     });
+
     let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
     for finding in &mut findings {
         finding.fails = limit.is_some_and(|limit| finding.count > limit);
@@ -149,21 +174,26 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
                 && pause.previous_offsets > 0
         })
     };
-    let (waited, offsets) = own()
-        .filter(|pause| !pause.overlaps_fault(facts))
-        .fold((0, 0), |(waited, offsets), pause| {
-            (waited + pause.length(), offsets + pause.previous_offsets)
-        });
+
+    let mut waited = 0;
+    let mut offsets = 0;
+    for pause in own().filter(|pause| !pause.overlaps_fault(facts)) {
+        waited += pause.length();
+        offsets += pause.previous_offsets;
+    }
+    let time_for = |count: u64| count.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
+
     let written = || facts.appends().filter(|(event, _)| event.client.is_some());
     let writes_each_record =
         written().map(|(_, append)| append.records()).sum::<u64>() * 2 >= offsets;
     let writes: Vec<Millis> = written().map(|(event, _)| event.at).collect();
-    let time_for = |count: u64| count.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
+
     // A reader that soon takes the next records of a partition is not behind.
     let behind = own().filter(|pause| pause.length() >= MIN_STALL / 2).map(|pause| {
         let start = pause.previous_at;
         let mut end = pause.at.min(start.saturating_add(time_for(pause.previous_offsets)));
-        // Such a program is no longer busy when its output ends.
+
+        // A program that writes output for each record is no longer busy when its output ends.
         if writes_each_record {
             let mut last = start;
             let gap = MIN_STALL.max(time_for(1));
@@ -177,6 +207,7 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
         }
         start..end
     });
+
     let mut times: Vec<_> = behind.collect();
     times.sort_by_key(|time| time.start);
     times.dedup_by(|next, joined| {
@@ -189,18 +220,22 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
     times
 }
 
+/// Returns the pause before each successful write and fetch of a client, in the order of time.
 fn pauses(facts: &ReportInput) -> Vec<Pause> {
     let mut appended = HashMap::<JournalPartition, BTreeMap<i64, Millis>>::new();
     let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
     let mut last_sent = HashMap::<(ClientIndex, JournalPartition), u64>::new();
     let mut pauses = Vec::new();
+
     for JournalEvent { at, client, broker, action } in &facts.journal.events {
         if let ClientAction::Append(append) = action
             && !append.is_duplicate
         {
             appended.entry(append.partition).or_default().insert(*append.offsets.end(), *at);
         }
-        let (Some(client), at, broker) = (*client, *at, *broker) else { continue };
+
+        let Some(client) = *client else { continue };
+        let at = *at;
         let previous_offsets = match action {
             ClientAction::Fetch(fetch) => {
                 last_sent.insert((client, fetch.partition), fetch.to.abs_diff(fetch.from))
@@ -212,7 +247,7 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
                 client,
                 measure,
                 partition,
-                broker,
+                broker: *broker,
                 wanted_at,
                 previous_at,
                 previous_offsets: previous_offsets.unwrap_or(0),
@@ -220,6 +255,7 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
                 is_coordinated,
             });
         };
+
         match action {
             ClientAction::Append(append) => {
                 let created_at = facts.time_of(append.created_at_unix_ms);
@@ -247,8 +283,9 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
                 let batch = appended
                     .get(&fetch.partition)
                     .and_then(|batches| batches.range(fetch.from..).next());
-                if let Some((previous, (_, appended_at))) =
-                    previous.zip(batch).filter(|_| fetch.to > fetch.from)
+                if let Some(previous) = previous
+                    && let Some((_, appended_at)) = batch
+                    && fetch.to > fetch.from
                 {
                     let wanted_at = previous.max(*appended_at).max(stable_at(facts, fetch));
                     add(WorkIndicator::Backlog, fetch.partition, wanted_at, previous, true);
@@ -257,16 +294,20 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
             _ => {}
         }
     }
+
     pauses
 }
 
 /// When the last transaction ended that kept a `read_committed` consumer from this fetch's records.
 fn stable_at(facts: &ReportInput, fetch: &SeenFetch) -> Millis {
-    let Some(log) = facts.logs.get(&fetch.partition).filter(|_| fetch.reads_committed) else {
+    if !fetch.reads_committed {
         return 0;
-    };
+    }
+    let Some(log) = facts.logs.get(&fetch.partition) else { return 0 };
+
     let blocking = log.transactions.iter().filter(|txn| txn.offsets.contains(&fetch.from));
-    blocking.filter_map(|txn| txn.end).map(|(_, unix_ms)| facts.time_of(unix_ms)).max().unwrap_or(0)
+    let markers = blocking.filter_map(|txn| txn.marker);
+    markers.map(|marker| facts.time_of(marker.timestamp)).max().unwrap_or(0)
 }
 
 /// Since when the cluster could have served the request that ends a pause.
@@ -276,14 +317,24 @@ fn servable_at(facts: &ReportInput, pause: &Pause) -> Millis {
     let elections = journal.leaders.iter().filter(|seen| {
         seen.partition == pause.partition || (seen.is_internal && pause.is_coordinated)
     });
+
     let faults = journal
         .faults
         .iter()
         .filter(|fault| fault.from <= pause.at && affects(facts, fault, pause));
+
     let first = journal.events.partition_point(|event| event.at < pause.previous_at);
-    let refusals = journal.events[first..].iter().take_while(|event| event.at <= pause.at).filter(|event| {
-        matches!(event.action, ClientAction::Refusal { partition, code: ErrorCode::NOT_ENOUGH_REPLICAS, .. } if partition == pause.partition)
-    });
+    let lacks_replicas = |event: &&JournalEvent| match event.action {
+        ClientAction::Refusal { partition, code: ErrorCode::NOT_ENOUGH_REPLICAS, .. } => {
+            partition == pause.partition
+        }
+        _ => false,
+    };
+    let refusals = journal.events[first..]
+        .iter()
+        .take_while(|event| event.at <= pause.at)
+        .filter(lacks_replicas);
+
     let times = elections
         .map(|seen| seen.at)
         .filter(|at| *at <= pause.at)
@@ -310,6 +361,7 @@ fn has_moved(facts: &ReportInput, pause: &Pause) -> bool {
     before.into_iter().chain(during).any(|seen| seen.leader != pause.broker)
 }
 
+/// Describes the longest of a client's stalls. The evidence is the longest stall of each partition.
 fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
     let mut worst = BTreeMap::<JournalPartition, Stall>::new();
     for stall in stalls {
@@ -318,12 +370,14 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
             *known = *stall;
         }
     }
+
     let mut worst: Vec<Stall> = worst.values().copied().collect();
     worst.sort_by_key(|stall| std::cmp::Reverse(stall.length()));
     let to_place = |stall: &Stall| Evidence {
         from_ms: Some(stall.since),
         ..facts.place(stall.pause.partition, None, Some(stall.pause.at))
     };
+
     let (stall, others) = worst.split_first()?;
     let pause = stall.pause;
     let name = facts.name(stall.pause.client);
@@ -334,6 +388,7 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
     } else {
         "although its leader was there"
     };
+
     let mut summary = match pause.measure {
         WorkIndicator::RecordAge => format!("{name} wrote nothing to {place} for {time} {after}."),
         WorkIndicator::Backlog => format!("{name} read nothing from {place} for {time} {after}."),
@@ -341,6 +396,7 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
             format!("{name} wrote nothing for {time} while the cluster could serve it.")
         }
     };
+
     let untouched = others.iter().filter(|stall| !has_moved(facts, &stall.pause)).count() as u64;
     if untouched > 0 && pause.measure != WorkIndicator::Silence {
         summary = format!(
@@ -348,46 +404,50 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
             count_of(untouched, "partition")
         );
     }
-    let during = |fault: &&SeenFault| {
-        fault.from <= pause.at && fault.to.is_none_or(|to| to >= pause.previous_at)
-    };
-    let silent = facts
-        .journal
-        .faults
-        .iter()
-        .filter(during)
-        .find(|fault| matches!(fault.scope, FaultScope::BlackHole(_)));
-    let mut finding = Finding::new(FindingKind::Stalled, Some(name), stall.length(), summary)
+
+    let finding = Finding::new(FindingKind::Stalled, Some(name), stall.length(), summary)
         .at(worst.iter().map(to_place).collect());
+    Some(explain(facts, stall, finding))
+}
+
+/// Adds the probable cause of a stall, if the faults during it suggest one.
+fn explain(facts: &ReportInput, stall: &Stall, finding: Finding) -> Finding {
+    let pause = stall.pause;
+    let faults = || {
+        facts.journal.faults.iter().filter(|fault| {
+            fault.from <= pause.at && fault.to.is_none_or(|to| to >= pause.previous_at)
+        })
+    };
+
+    let silent = faults().find(|fault| matches!(fault.scope, FaultScope::BlackHole(_)));
     if let Some(fault @ SeenFault { scope: FaultScope::BlackHole(broker), .. }) = silent {
-        let end = if fault.to.is_some_and(|to| to <= pause.at) {
-            ", and went on only after that host was back"
-        } else {
-            ""
-        };
-        let advice_kind = if pause.measure == WorkIndicator::Backlog {
-            AdviceKind::ReadTimeout
-        } else {
-            AdviceKind::WriteTimeout
-        };
-        finding =
+        let has_outlasted_fault = fault.to.is_some_and(|to| to <= pause.at);
+        let end =
+            if has_outlasted_fault { ", and went on only after that host was back" } else { "" };
+        let finding =
             finding.probably(format!("It probably waited for the silent broker {broker}{end}."));
-        if stall.length() >= LONG_TIMEOUT {
-            finding = finding.with_advice(advice_kind);
+        if stall.length() < LONG_TIMEOUT {
+            return finding;
         }
-    } else if facts
-        .journal
-        .faults
-        .iter()
-        .filter(during)
-        .any(|fault| affects(facts, fault, &pause) && !fault.scope.brokers().is_empty())
-    {
+
+        let is_reader = pause.measure == WorkIndicator::Backlog;
+        let advice_kind =
+            if is_reader { AdviceKind::ReadTimeout } else { AdviceKind::WriteTimeout };
+        return finding.with_advice(advice_kind);
+    }
+
+    let was_broker_hit =
+        faults().any(|fault| affects(facts, fault, &pause) && !fault.scope.brokers().is_empty());
+    if was_broker_hit {
         let cause =
             format!("It probably waited before it connected to broker {} again.", pause.broker);
-        finding = finding.probably(cause).with_advice(AdviceKind::ReconnectBackoff);
-    } else if pause.measure == WorkIndicator::Silence {
-        finding = finding
+        return finding.probably(cause).with_advice(AdviceKind::ReconnectBackoff);
+    }
+
+    if pause.measure == WorkIndicator::Silence {
+        return finding
             .probably("It probably had records to write: before the fault it wrote steadily.");
     }
-    Some(finding)
+
+    finding
 }

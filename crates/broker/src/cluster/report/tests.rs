@@ -8,7 +8,7 @@ use milena_protocol::{ErrorCode, Uuid};
 
 use super::derivation::derive_report;
 use super::facts::ReportInput;
-use super::logs::{BatchSummary, LogSummary, RecordDigest, TransactionSummary};
+use super::logs::{BatchSummary, LogSummary, Marker, RecordDigest, TransactionSummary};
 use super::types::FindingKind::{Duplicated, LeftOpen, Lost, Missing, NotTested, Skipped, Stalled};
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
@@ -108,7 +108,7 @@ impl History {
             log.transactions.push(TransactionSummary {
                 producer_id: 7,
                 offsets: offsets.clone(),
-                end: None,
+                marker: None,
             });
             log.transactions.len() - 1
         });
@@ -151,13 +151,15 @@ impl History {
 
     fn begin(&mut self, partition: JournalPartition, keys: &str) -> &mut Self {
         self.append(partition, keys, |append| {
-            (append.producer_id, append.is_transactional) = (7, true)
+            append.producer_id = 7;
+            append.is_transactional = true;
         })
     }
 
     fn marker(&mut self, partition: JournalPartition, is_commit: bool) -> &mut Self {
         let now = self.0.journal.now as i64;
-        self.log(partition).transactions.last_mut().unwrap().end = Some((is_commit, now));
+        self.log(partition).transactions.last_mut().unwrap().marker =
+            Some(Marker { is_commit, timestamp: now });
         self.log(partition).offsets.end += 1;
         self
     }

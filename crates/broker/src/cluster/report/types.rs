@@ -14,7 +14,7 @@ use crate::faults::journal::ClientName;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Report {
-    /// The sum of all findings.
+    /// The overall result of the findings and the gaps.
     pub verdict: Verdict,
     /// When the journal started, in milliseconds since the epoch.
     pub started_at_unix_ms: i64,
@@ -222,6 +222,7 @@ impl fmt::Display for Report {
             .map(|played| format!("{} (seed {})", played.scenario, played.seed))
             .collect();
         let title = if names.is_empty() { "no scenario".to_owned() } else { names.join(", ") };
+
         write!(f, "{title:<26} {}", self.verdict)?;
         self.lines().iter().try_for_each(|line| write!(f, "\n  {line}"))
     }

@@ -22,6 +22,7 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
     let last_election: BTreeMap<_, _> =
         facts.journal.leaders.iter().map(|seen| (seen.partition, seen.at)).collect();
     let mut unknown = 0;
+
     for event in &facts.journal.events {
         let Some(client) = event.client else { continue };
         let (partition, offsets, records, acks) = match &event.action {
@@ -29,6 +30,8 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
                 let Some(log) = facts.logs.get(&append.partition) else { continue };
                 match log.has_kept(append) {
                     Some(false) => {}
+                    // The log no longer shows whether it had these records, and an election since
+                    // then can have lost them, because the producer did not wait for the followers.
                     None if append.acks >= 0
                         && last_election.get(&append.partition) > Some(&event.at) =>
                     {
@@ -47,11 +50,13 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
             }
             _ => continue,
         };
+
         let loss = losses.entry((client, acks)).or_default();
         loss.records += records;
         loss.places.push(facts.place(partition, offsets, Some(event.at)));
         loss.brokers.insert(event.broker);
     }
+
     if unknown > 0 {
         let records = count_of(unknown, "record");
         gaps.push(format!(
@@ -59,6 +64,7 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
              have lost"
         ));
     }
+
     losses
         .into_iter()
         .map(|((client, acks), loss)| describe_loss(facts, client, acks, loss))
@@ -71,6 +77,7 @@ fn describe_loss(facts: &ReportInput, client: ClientIndex, acks: i16, loss: Loss
     let records = count_of(loss.records, if acks == 0 { "record" } else { "acknowledged record" });
     let summary = format!("{name} lost {records}: {}.", name_places(&places));
     let finding = Finding::new(FindingKind::Lost, Some(name), loss.records, summary).at(places);
+
     let ids: Vec<String> = loss.brokers.iter().map(i32::to_string).collect();
     let brokers = format!("broker {}", ids.join(" and "));
     match acks {
@@ -107,22 +114,26 @@ struct WrittenRecord<'a> {
 /// A retry can have other batches, timestamps and partitions, so records are compared by their
 /// content.
 pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
+    // If a broker has recognized a retry and acknowledged it, the original is no longer in doubt.
     let acknowledged: BTreeSet<_> = facts
         .appends()
         .filter(|(_, append)| append.is_duplicate && append.is_acknowledged())
         .map(|(_, append)| (append.partition, *append.offsets.start()))
         .collect();
+
     let mut by_content = HashMap::<_, Vec<WrittenRecord<'_>>>::new();
     for (event, append) in facts.appends().filter(|(_, append)| !append.is_duplicate) {
         let (Some(client), Some(log)) = (event.client, facts.logs.get(&append.partition)) else {
             continue;
         };
+
         let offsets = *append.offsets.start()..append.offsets.end() + 1;
-        if log.has_kept(append) != Some(true)
-            || !log.batches_in(offsets.clone()).all(|batch| log.is_committed(batch))
-        {
+        let is_kept_and_committed = log.has_kept(append) == Some(true)
+            && log.batches_in(offsets.clone()).all(|batch| log.is_committed(batch));
+        if !is_kept_and_committed {
             continue;
         }
+
         let is_in_doubt =
             append.is_in_doubt() && !acknowledged.contains(&(append.partition, offsets.start));
         for record in log.records_in(offsets) {
@@ -131,17 +142,17 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
             copies.push(WrittenRecord { event, append, record, is_in_doubt });
         }
     }
+
     let mut repeated = BTreeMap::<(ClientIndex, bool), Vec<Evidence>>::new();
     for ((client, ..), copies) in &by_content {
         for WrittenRecord { event, append, record, .. } in retries(facts, copies) {
-            let place = facts.place(
-                append.partition,
-                Some(record.offset..record.offset + 1),
-                Some(event.at),
-            );
-            repeated.entry((*client, append.producer_id >= 0)).or_default().push(place);
+            let offsets = record.offset..record.offset + 1;
+            let place = facts.place(append.partition, Some(offsets), Some(event.at));
+            let is_idempotent = append.producer_id >= 0;
+            repeated.entry((*client, is_idempotent)).or_default().push(place);
         }
     }
+
     let findings = repeated.into_iter().map(|((client, is_idempotent), places)| {
         let name = facts.name(client);
         let count = places.len() as u64;
@@ -150,6 +161,7 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
             format!("{name} wrote {} twice: {}.", count_of(count, "record"), name_places(&places));
         let finding = Finding::new(FindingKind::Duplicated, Some(name), count, summary).at(places);
         let finding = finding.failing(facts.expected.is_exactly_once);
+
         if is_idempotent {
             finding.because(
                 "It got no acknowledgement, and sent them again with another producer id, epoch \
@@ -171,6 +183,7 @@ fn retries<'a>(facts: &ReportInput, copies: &[WrittenRecord<'a>]) -> Vec<Written
     let is_common = copies.iter().rev().skip(1).any(|copy| !copy.is_in_doubt);
     let mut waiting = HashMap::<Option<i64>, VecDeque<WrittenRecord<'a>>>::new();
     let mut retries = Vec::new();
+
     for copy in copies {
         let originals = waiting.entry(is_common.then_some(copy.record.timestamp)).or_default();
         if let Some(original) =
@@ -179,17 +192,22 @@ fn retries<'a>(facts: &ReportInput, copies: &[WrittenRecord<'a>]) -> Vec<Written
         {
             retries.push(*copy);
         }
+
         if copy.is_in_doubt {
             originals.push_back(*copy);
         }
     }
+
     retries
 }
 
+/// Whether `copy` can be a retry of `original`. A client retries only after it has lost the
+/// connection, or has got an error.
 fn can_repeat(copy: &SeenAppend, original: &SeenAppend) -> bool {
     // The retry of an idempotent producer has the same sequence number, and is not appended.
     let producer = |append: &SeenAppend| (append.producer_id, append.producer_epoch);
     let is_next_sequence = copy.producer_id >= 0 && producer(copy) == producer(original);
+
     let first = original.response;
     let second = copy.response;
     let is_after_error = first.status == ResponseStatus::Failed && second.number > first.number;
