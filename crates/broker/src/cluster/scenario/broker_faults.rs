@@ -40,9 +40,11 @@ impl ScenarioRunner<'_> {
     pub(super) async fn dead_host(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let (leader, touched) = self.choose_leader(&work)?;
+
         let silence = self.cluster.black_hole(leader)?;
         let since = self.kill(leader)?;
         self.hold_until_recovered(DEAD_HOST_HOLD, &touched, since).await;
+
         drop(silence);
         self.finish(&touched, since).await?;
         self.expect_use(&touched, since)
@@ -53,6 +55,7 @@ impl ScenarioRunner<'_> {
             self.start_program();
             return not_tested("the cluster has only one bootstrap address");
         };
+
         // Clients that are already connected know the other brokers already. The journal may not
         // have seen them yet.
         let connected = self.cluster.clients.connected_ids();
@@ -61,6 +64,7 @@ impl ScenarioRunner<'_> {
         self.kill(first)?;
         self.wait_for_failover(first).await?;
         self.start_program();
+
         let has_begun = |status: &JournalStatus| {
             let is_new = |work: &Work| {
                 status.clients.get(work.client.0).is_some_and(|client| {
@@ -69,16 +73,19 @@ impl ScenarioRunner<'_> {
             };
             status.work.iter().any(|work| work.count > 0 && is_new(work))
         };
-        if self.until(self.hold.unwrap_or(DEAD_HOST_HOLD).min(self.timeout), has_begun).await {
+        let hold = self.hold.unwrap_or(DEAD_HOST_HOLD).min(self.timeout);
+        if self.until(hold, has_begun).await {
             // The producer of a program can still wait for that address while its consumer works.
             self.wait_for_work(ANY_WORK, is_write).await.ok();
             return Ok(());
         }
+
         drop(silence);
         self.restore().await?;
         if self.until(self.timeout, has_begun).await {
             return Ok(());
         }
+
         not_tested(format!("no new client wrote to or read from {}", self.describe_topic()))
     }
 
@@ -86,8 +93,10 @@ impl ScenarioRunner<'_> {
         let mut work = self.wait_for_work("wrote to", is_write).await?;
         work.retain(is_write);
         let (leader, touched) = self.choose_leader(&work)?;
+
         let held = self.hold_replication(leader, &work);
         let held_at = self.now();
+
         let is_hurt =
             |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
         // The first write may be the marker of a transaction. The client then waits for it, and
@@ -100,18 +109,21 @@ impl ScenarioRunner<'_> {
                 })
                 .any(|replica| replica.reader().log_end_offset() > replica.high_watermark())
         };
-        let is_needed = |status: &JournalStatus| status.work.iter().any(is_hurt) || holds_a_write();
-        let mut has_need = self.wait_for_need(is_needed).await;
-        if has_need {
+
+        let is_at_risk =
+            |status: &JournalStatus| status.work.iter().any(is_hurt) || holds_a_write();
+        let mut has_write_at_risk = self.wait_for_need(is_at_risk).await;
+        if has_write_at_risk {
             sleep(self.hold.unwrap_or(UNREPLICATED_HOLD)).await;
             // The followers may have had that write already.
-            has_need = self.wait_for_need(is_needed).await;
+            has_write_at_risk = self.wait_for_need(is_at_risk).await;
         }
-        if !has_need {
+        if !has_write_at_risk {
             return not_tested(format!(
                 "no client wrote to broker {leader} while it had no followers"
             ));
         }
+
         let since = self.kill(leader)?;
         self.wait_for_failover(leader).await?;
         drop(held);
@@ -131,6 +143,7 @@ impl ScenarioRunner<'_> {
                     .map(|number| (topic.clone(), number))
             })
             .collect();
+
         let intercepts = Arc::clone(&self.cluster.intercepts);
         let brokers = vec![leader];
         let set = move |broker| {
@@ -140,6 +153,7 @@ impl ScenarioRunner<'_> {
                     .change(topic, *number, |mocked| mocked.unreplicated_on = broker);
             }
         };
+
         set(Some(leader));
         let undo: Undo = Box::new(move || set(None));
         self.cluster.guard(
@@ -155,6 +169,7 @@ impl ScenarioRunner<'_> {
         let mut work =
             self.wait_for_work("waited for acknowledgements from", awaits_response).await?;
         work.retain(awaits_response);
+
         let mut since = None;
         for _ in 0..LOST_RESPONSES {
             let topics: Vec<_> = work.iter().map(|work| self.topic_of(work)).collect();
@@ -163,14 +178,17 @@ impl ScenarioRunner<'_> {
                 .times(1);
             let fault =
                 self.cluster.intercept(intercept, InterceptAction::disconnect_after_handling())?;
+
             if !self.wait_for_need(|_| fault.hits() > Some(0)).await {
                 break;
             }
+
             drop(fault);
             let hit_at = *since.insert(self.now());
             sleep(RETRY_PAUSE).await;
             self.hold_until_recovered(RESTART_HOLD, &work, hit_at).await;
         }
+
         let Some(since) = since else {
             return not_tested("no client wrote after the fault had begun");
         };
@@ -179,9 +197,11 @@ impl ScenarioRunner<'_> {
 
     pub(super) async fn rolling_restart(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
+
         let mut brokers = self.cluster.running();
         let began_at = self.now();
         brokers.shuffle(&mut self.random);
+
         let mut since = began_at;
         for id in brokers {
             let mut touched = self.recent_work();
@@ -191,12 +211,14 @@ impl ScenarioRunner<'_> {
             self.restore().await?;
             self.hold_until_recovered(RESTART_HOLD, &touched, since).await;
         }
+
         self.finish(&work, since).await?;
         self.expect_use(&work, since)
     }
 
     pub(super) async fn stale_metadata(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
+
         let status = self.status();
         let asked =
             work.iter().filter_map(|work| status.clients.get(work.client.0)?.metadata_broker);
@@ -209,6 +231,7 @@ impl ScenarioRunner<'_> {
             work.iter().filter(|work| work.broker != stale).copied().collect();
         let (leader, touched) =
             self.choose_leader(if elsewhere.is_empty() { &work } else { &elsewhere })?;
+
         let frozen = self.cluster.registry.cluster_state();
         let freeze = InterceptAction::change::<MetadataRequest>(move |response| {
             for topic in &mut response.topics {
@@ -222,12 +245,15 @@ impl ScenarioRunner<'_> {
                 }
             }
         });
+
         let what = format!("stale metadata on {stale}");
         let intercept = Intercept::on(ApiKey::Metadata).broker(stale);
         let fault = self.cluster.intercept_as(what, FaultScope::Nothing, intercept, freeze)?;
+
         let since = self.stop(leader).await?;
         self.restore().await?;
         self.hold_until_recovered(STALE_METADATA_HOLD, &touched, since).await;
+
         drop(fault);
         self.finish(&touched, since).await?;
         self.expect_use(&touched, since)
@@ -239,6 +265,7 @@ impl ScenarioRunner<'_> {
         if self.cluster.running().len() < 2 {
             return not_tested("no other broker can become the coordinator");
         }
+
         let api = if matches!(commit.of, CoordinatorKey::Group(_)) {
             ApiKey::OffsetCommit
         } else {
@@ -250,8 +277,10 @@ impl ScenarioRunner<'_> {
         if !self.wait_for_need(|_| held.hits() > Some(0)).await {
             return not_tested("no client committed after the fault had begun");
         }
+
         let since = self.kill(commit.broker)?;
         drop(held);
+
         let has_committed = |status: &JournalStatus| {
             status.commits.iter().any(|last| last.of == commit.of && last.at > since)
         };
@@ -272,11 +301,13 @@ impl ScenarioRunner<'_> {
             self.wait_for_need(|_| fault.hits() > Some(0)).await;
             held = Some(fault);
         }
+
         let mut since = 0;
         for id in self.cluster.running() {
             since = self.kill(id)?;
         }
         drop(held);
+
         sleep(self.hold.unwrap_or(OUTAGE_HOLD)).await;
         self.finish(&work, since).await?;
         self.expect_use(&work, since)

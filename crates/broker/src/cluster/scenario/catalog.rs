@@ -42,6 +42,11 @@ pub enum Scenario {
     Outage,
 }
 
+struct ScenarioTexts {
+    name: &'static str,
+    description: &'static str,
+}
+
 impl Scenario {
     /// All scenarios.
     pub const ALL: [Self; 10] = [
@@ -60,17 +65,17 @@ impl Scenario {
     /// Its name on the command line, such as `dead-host`.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.texts().0
+        self.texts().name
     }
 
     /// What happens, in one line.
     #[must_use]
     pub fn description(self) -> &'static str {
-        self.texts().1
+        self.texts().description
     }
 
-    fn texts(self) -> (&'static str, &'static str) {
-        match self {
+    fn texts(self) -> ScenarioTexts {
+        let (name, description) = match self {
             Self::DeadHost => ("dead-host", "the packets of a leader's host vanish"),
             Self::DeadBootstrapHost => (
                 "dead-bootstrap-host",
@@ -99,7 +104,8 @@ impl Scenario {
                 "the client crashes just after a commit, while its writes are held",
             ),
             Self::Outage => ("outage", "all brokers are away for 10 s"),
-        }
+        };
+        ScenarioTexts { name, description }
     }
 }
 
@@ -111,7 +117,10 @@ impl fmt::Display for Scenario {
 
 /// A name that no [`Scenario`] has.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("unknown scenario `{0}`: use one of {all}", all = Scenario::ALL.map(Scenario::name).join(", "))]
+#[error(
+    "unknown scenario `{0}`: use one of {all}",
+    all = Scenario::ALL.map(Scenario::name).join(", ")
+)]
 pub struct UnknownScenario(String);
 
 impl FromStr for Scenario {

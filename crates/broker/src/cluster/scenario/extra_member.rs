@@ -1,4 +1,5 @@
-//! [`ExtraMember`]: a member that joins a group, holds partitions without reading, and leaves. It calls the coordinator directly.
+//! [`ExtraMember`]: a member that joins a group, holds partitions without reading, and leaves. It
+//! calls the coordinator directly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,13 +50,16 @@ fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
         // read what their members write.
         return Some(metadata.clone());
     };
+
     // Do not copy the user data of a sticky assignor, because it lists the partitions of the other
     // member.
     let user_data = match protocol {
         // Sarama's leader fails on empty user data here. A new member of sarama or Java sends null.
         "sticky" => None,
-        _ => user_data.filter(|_| !protocol.contains("sticky")).or(Some(Bytes::new())),
+        _ if protocol.contains("sticky") => Some(Bytes::new()),
+        _ => Some(user_data.unwrap_or_default()),
     };
+
     let subscription = ConsumerProtocolSubscription { topics, user_data, ..Default::default() };
     encode_embedded(&subscription, version.min(ConsumerProtocolSubscription::VERSIONS.max))
 }
@@ -79,10 +83,13 @@ impl LeaveTimer {
         if has_partitions {
             self.assigned_at.get_or_insert_with(Instant::now);
         }
+
         match self.assigned_at {
-            Some(at) => (at.elapsed() >= self.hold).then_some(Ok(())),
-            None => (self.joined_at.elapsed() >= ASSIGNMENT_TIMEOUT)
-                .then(|| Err("got no partition".to_owned())),
+            Some(at) if at.elapsed() >= self.hold => Some(Ok(())),
+            None if self.joined_at.elapsed() >= ASSIGNMENT_TIMEOUT => {
+                Some(Err("got no partition".to_owned()))
+            }
+            _ => None,
         }
     }
 }
@@ -91,14 +98,8 @@ impl ExtraMember<'_> {
     pub(super) async fn visit(&self, limit: Duration) -> VisitResult {
         let visit = async {
             let broker = self.cluster.group_coordinator(self.group).map_err(refused)?;
-            match broker
-                .groups
-                .describe(self.group.to_owned())
-                .await
-                .receive()
-                .await
-                .map_err(refused)?
-            {
+            let reply = broker.groups.describe(self.group.to_owned()).await;
+            match reply.receive().await.map_err(refused)? {
                 Some(classic) => self.visit_classic(&broker, classic).await,
                 None => self.visit_consumer_group(&broker).await,
             }
@@ -106,6 +107,7 @@ impl ExtraMember<'_> {
         let visited = timeout(limit + self.hold, visit)
             .await
             .unwrap_or_else(|_| Err("could not join in time".to_owned()));
+
         self.cluster
             .expire_client(CLIENT_ID)
             .await
@@ -123,6 +125,7 @@ impl ExtraMember<'_> {
             .iter()
             .find_map(|member| copy_subscription(&group.protocol, &member.metadata))
             .ok_or("found no subscription to copy")?;
+
         let limits = &broker.config.groups;
         let mut join = JoinGroup {
             group_id: self.group.to_owned(),
@@ -139,6 +142,7 @@ impl ExtraMember<'_> {
             require_known_member: false,
             supports_skipping_assignment: false,
         };
+
         let mut leave_timer = None;
         loop {
             let JoinResult::Joined(joined) =
@@ -147,6 +151,7 @@ impl ExtraMember<'_> {
                 return Err(refused(ErrorCode::MEMBER_ID_REQUIRED));
             };
             join.member_id.clone_from(&joined.member_id);
+
             if joined.leader == joined.member_id {
                 // The extra member cannot run the group's assignor, so it must not lead. It leaves
                 // and rejoins, so that a real member becomes the leader.
@@ -157,15 +162,11 @@ impl ExtraMember<'_> {
                     member_id: std::mem::take(&mut join.member_id),
                     instance_id: None,
                 };
-                broker
-                    .groups
-                    .leave(self.group.to_owned(), vec![member])
-                    .await
-                    .receive()
-                    .await
-                    .map_err(refused)?;
+                let reply = broker.groups.leave(self.group.to_owned(), vec![member]).await;
+                reply.receive().await.map_err(refused)?;
                 continue;
             }
+
             let member = MemberInGeneration {
                 group_id: self.group.to_owned(),
                 member_id: joined.member_id,
@@ -173,13 +174,8 @@ impl ExtraMember<'_> {
                 generation: joined.generation,
                 supports_member_epochs: false,
             };
-            match Self::hold_generation(
-                broker,
-                member,
-                leave_timer.get_or_insert_with(|| self.leave_timer()),
-            )
-            .await
-            {
+            let leave_timer = leave_timer.get_or_insert_with(|| self.leave_timer());
+            match Self::hold_generation(broker, member, leave_timer).await {
                 Ok(visited) => return visited,
                 Err(ErrorCode::REBALANCE_IN_PROGRESS) => {}
                 Err(code) => return Err(refused(code)),
@@ -187,6 +183,7 @@ impl ExtraMember<'_> {
         }
     }
 
+    /// Gets the assignment of one generation, and sends heartbeats until it is time to leave.
     async fn hold_generation(
         broker: &BrokerContext,
         member: MemberInGeneration,
@@ -201,14 +198,15 @@ impl ExtraMember<'_> {
             protocol: None,
             assignments: Vec::new(),
         };
+
         let assignment = broker.groups.sync(sync).await.receive().await?.assignment;
         let topics = decode_embedded::<ConsumerProtocolAssignment>(&assignment)
             .unwrap_or_default()
             .assigned_partitions;
+        let has_partitions = topics.iter().any(|topic| !topic.partitions.is_empty());
+
         loop {
-            if let Some(visited) =
-                leave_timer.check(topics.iter().any(|topic| !topic.partitions.is_empty()))
-            {
+            if let Some(visited) = leave_timer.check(has_partitions) {
                 return Ok(visited);
             }
             sleep(HEARTBEAT_INTERVAL).await;
@@ -217,14 +215,10 @@ impl ExtraMember<'_> {
     }
 
     async fn visit_consumer_group(&self, broker: &BrokerContext) -> VisitResult {
-        let group = broker
-            .groups
-            .describe_consumer_group(self.group.to_owned())
-            .await
-            .receive()
-            .await
-            .map_err(refused)?;
+        let reply = broker.groups.describe_consumer_group(self.group.to_owned()).await;
+        let group = reply.receive().await.map_err(refused)?;
         let other = group.members.into_iter().next().ok_or("found no subscription to copy")?;
+
         let mut request = ConsumerGroupHeartbeatRequest {
             group_id: self.group.to_owned(),
             member_id: format!("{CLIENT_ID}-{}", random_uuid()),
@@ -235,6 +229,7 @@ impl ExtraMember<'_> {
             topic_partitions: Some(Vec::new()),
             ..Default::default()
         };
+
         let mut leave_timer = self.leave_timer();
         loop {
             let heartbeat = ConsumerHeartbeat {
@@ -243,31 +238,24 @@ impl ExtraMember<'_> {
                 client_host: CLIENT_HOST.to_owned(),
                 may_describe: Arc::new(|_| true),
             };
-            let response = broker
-                .groups
-                .consumer_heartbeat(heartbeat)
-                .await
-                .receive()
-                .await
-                .map_err(refused)?;
+            let reply = broker.groups.consumer_heartbeat(heartbeat).await;
+            let response = reply.receive().await.map_err(refused)?;
             if !response.error_code.is_ok() {
                 return Err(refused(response.error_code));
             }
+
             request.member_epoch = response.member_epoch;
             if let Some(assignment) = response.assignment {
-                let owned = assignment.topic_partitions.into_iter();
-                request.topic_partitions = Some(
-                    owned
-                        .map(|topic| TopicPartitions {
-                            topic_id: topic.topic_id,
-                            partitions: topic.partitions,
-                        })
-                        .collect(),
-                );
+                let owned = assignment.topic_partitions.into_iter().map(|topic| TopicPartitions {
+                    topic_id: topic.topic_id,
+                    partitions: topic.partitions,
+                });
+                request.topic_partitions = Some(owned.collect());
             }
-            if let Some(visited) = leave_timer.check(
-                request.topic_partitions.iter().flatten().any(|topic| !topic.partitions.is_empty()),
-            ) {
+
+            let has_partitions =
+                request.topic_partitions.iter().flatten().any(|topic| !topic.partitions.is_empty());
+            if let Some(visited) = leave_timer.check(has_partitions) {
                 return visited;
             }
             sleep(HEARTBEAT_INTERVAL).await;

@@ -40,6 +40,13 @@ fn can_pass_held_writes(new: &CoordinatorKey, usual: &CoordinatorKey) -> bool {
     }
 }
 
+/// A group that the extra member can join.
+struct CandidateGroup {
+    id: String,
+    /// Whether it reads the scenario's topic.
+    reads_topic: bool,
+}
+
 impl ScenarioRunner<'_> {
     /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of
     /// `work`.
@@ -48,17 +55,18 @@ impl ScenarioRunner<'_> {
         self.wait_for_need(|status| status.commits.iter().any(is_new)).await;
         let mut commits = self.status().commits;
         commits.retain(is_new);
+
         // The offsets of a transaction arrive just before its end.
         if !commits.is_empty() {
             sleep(END_TXN_DELAY).await;
             commits = self.status().commits;
             commits.retain(is_new);
         }
+
         let rank = |commit: &LastCommit| {
-            (
-                work.iter().any(|work| work.client == commit.client),
-                matches!(commit.of, CoordinatorKey::Transaction(_)),
-            )
+            let is_at_work = work.iter().any(|work| work.client == commit.client);
+            let is_transaction = matches!(commit.of, CoordinatorKey::Transaction(_));
+            (is_at_work, is_transaction)
         };
         let best = commits.iter().map(rank).max();
         let chosen = self.choose(
@@ -67,6 +75,7 @@ impl ScenarioRunner<'_> {
                 .filter(|commit| Some(rank(commit)) == best)
                 .map(|commit| commit.of.clone()),
         );
+
         match commits.into_iter().find(|commit| Some(&commit.of) == chosen.as_ref()) {
             Some(commit) => Ok(commit),
             None => not_tested("no client committed offsets or ended a transaction"),
@@ -86,24 +95,31 @@ impl ScenarioRunner<'_> {
                     || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
                 has_members |= !members.is_empty();
                 if topics().next().is_some() {
-                    groups.push((topics().any(|topic| Some(topic) == self.topic.as_ref()), id));
+                    let reads_topic = topics().any(|topic| Some(topic) == self.topic.as_ref());
+                    groups.push(CandidateGroup { id, reads_topic });
                 }
             }
+
             // During a rebalance, the members of a classic group have no partitions.
             if !groups.is_empty() || !has_members || Instant::now() >= until {
                 break;
             }
             sleep(GROUP_POLL_INTERVAL).await;
         }
-        let reads_topic = groups.iter().any(|(reads_topic, _)| *reads_topic);
-        let best = groups.into_iter().filter(|group| group.0 == reads_topic).map(|(_, id)| id);
-        self.choose(best)
-            .map_or_else(|| not_tested("no client is a member of a consumer group"), Ok)
+
+        if groups.iter().any(|group| group.reads_topic) {
+            groups.retain(|group| group.reads_topic);
+        }
+        match self.choose(groups.into_iter().map(|group| group.id)) {
+            Some(id) => Ok(id),
+            None => not_tested("no client is a member of a consumer group"),
+        }
     }
 
     pub(super) async fn rebalance(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let group = self.choose_group().await?;
+
         let fault = self.cluster.guard(
             format!("another member in group {group}"),
             FaultScope::AllBrokers,
@@ -117,6 +133,7 @@ impl ScenarioRunner<'_> {
         };
         let held = extra_member.visit(self.timeout).await;
         drop(fault);
+
         let since = self.now();
         self.finish(&work, since).await?;
         held.map_err(|reason| {
@@ -131,18 +148,19 @@ impl ScenarioRunner<'_> {
         let client = self.status().clients.get(commit.client.0).cloned().unwrap_or_default();
         let hold = crash_hold(commit.at.saturating_sub(client.first_request_at.max(self.began_at)));
         let client_id = client.name.id;
+
         // A transaction must have records in the log to block readers. So its end is held, and not
         // its writes.
         let is_transaction = matches!(commit.of, CoordinatorKey::Transaction(_));
-        let intercept =
-            Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce })
-                .client_id(&client_id);
+        let api = if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce };
+        let intercept = Intercept::on(api).client_id(&client_id);
         let is_held = |work: &Work| work.role == ClientRole::Writer && work.client == commit.client;
         let has_writes = is_transaction || self.cluster.journal.status().work.iter().any(is_held);
         let held = self.cluster.intercept(intercept, InterceptAction::lose_request())?;
         if has_writes && !self.wait_for_need(|_| held.hits() > Some(0)).await {
             return not_tested("the client wrote nothing after the fault had begun");
         }
+
         let after = self.now() + COMMIT_MARGIN_MS;
         let has_committed = |status: &JournalStatus| {
             status
@@ -151,6 +169,7 @@ impl ScenarioRunner<'_> {
                 .any(|last| last.at > after && can_pass_held_writes(&last.of, &commit.of))
         };
         self.until(self.hold.unwrap_or(hold), has_committed).await;
+
         self.cluster.cut_client(&client_id)?.keep();
         drop(held);
         self.cluster.expire_client(&client_id).await?;

@@ -135,6 +135,7 @@ impl<'a> Play<'a> {
         let Self { cluster, scenario, topic, seed, timeout, hold, program } = self;
         let _turn = cluster.plays.turn.lock().await;
         tracing::info!(seed, "scenario {scenario} begins");
+
         let random = StdRng::seed_from_u64(seed);
         let began_at = cluster.journal.now();
         let mut runner = ScenarioRunner {
@@ -148,9 +149,11 @@ impl<'a> Play<'a> {
             program_started_at: None,
             down: Vec::new(),
         };
+
         if scenario != Scenario::DeadBootstrapHost {
             runner.start_program();
         }
+
         let ended = match scenario {
             Scenario::DeadHost => runner.dead_host().await,
             Scenario::DeadBootstrapHost => runner.dead_bootstrap_host().await,
@@ -164,6 +167,7 @@ impl<'a> Play<'a> {
             Scenario::Outage => runner.outage().await,
         };
         let restored = runner.restore().await;
+
         let mut played = PlayedScenario {
             scenario,
             seed,
@@ -190,9 +194,13 @@ impl<'a> Play<'a> {
                 error = Some(cause);
             }
         }
+
         tracing::info!("scenario {scenario} ends");
         cluster.plays.played.lock().push(played.clone());
-        error.map_or(Ok(played), Err)
+        match error {
+            Some(error) => Err(error),
+            None => Ok(played),
+        }
     }
 }
 

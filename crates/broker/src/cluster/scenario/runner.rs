@@ -1,4 +1,5 @@
-//! [`ScenarioRunner`]: the steps that all scenarios share: wait for a client, choose a broker, wait until the client works again.
+//! [`ScenarioRunner`]: the steps that all scenarios share: wait for a client, choose a broker, wait
+//! until the client works again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -79,8 +80,10 @@ impl ScenarioRunner<'_> {
     pub(super) fn status(&self) -> JournalStatus {
         let mut status = self.cluster.journal.status();
         let state = self.cluster.registry.cluster_state();
-        let wanted = self.topic.as_ref().map(|name| state.topics.get(name).map(|topic| topic.id));
-        status.work.retain(|work| wanted.is_none_or(|id| id == Some(work.partition.topic)));
+        if let Some(name) = &self.topic {
+            let id = state.topics.get(name).map(|topic| topic.id);
+            status.work.retain(|work| id == Some(work.partition.topic));
+        }
         status
     }
 
@@ -134,12 +137,14 @@ impl ScenarioRunner<'_> {
                 self.describe_topic()
             ));
         }
+
         let is_steady = |status: &JournalStatus| {
             let needed = || status.work.iter().filter(is_new).filter(|work| is_needed(work));
             needed().map(|work| work.count).sum::<u64>() >= STEADY_COUNT
                 && needed().any(|work| work.first_at + STEADY_MS <= status.now)
         };
         self.until(self.request_timeout(), is_steady).await;
+
         let work = self.recent_work();
         if !work.iter().filter(is_new).any(is_needed) {
             return not_tested(format!("no client {lack} {}", self.describe_topic()));
@@ -154,17 +159,21 @@ impl ScenarioRunner<'_> {
     pub(super) fn recent_work(&self) -> Vec<Work> {
         let mut work = self.status().work;
         work.retain(|work| work.count > 0 && work.last_at >= self.began_at);
+
         let last = |role| {
             work.iter().filter(|work| work.role == role).map(|work| work.last_at).max().unwrap_or(0)
         };
         work.iter().filter(|work| work.last_at + RECENT_MS >= last(work.role)).copied().collect()
     }
 
-    /// Waits until `condition` is true for what is not about one topic, such as a commit.
+    /// Waits until the client sends the request that the scenario needs, such as a commit, and
+    /// returns whether it has. `condition` recognizes that request.
     pub(super) async fn wait_for_need(&self, condition: impl Fn(&JournalStatus) -> bool) -> bool {
         self.until(self.request_timeout(), condition).await
     }
 
+    /// Picks an option at random. The options are sorted first, so that the choice depends only on
+    /// the seed and not on their order.
     pub(super) fn choose<T: Clone + Ord>(
         &mut self,
         options: impl IntoIterator<Item = T>,
@@ -178,13 +187,14 @@ impl ScenarioRunner<'_> {
     pub(super) fn choose_leader(&mut self, work: &[Work]) -> Result<(i32, Vec<Work>), EarlyEnd> {
         let state = self.cluster.registry.cluster_state();
         let partition_of = |work: &Work| {
-            state.topic_by_id(work.partition.topic)?.1.partition(work.partition.number)
+            let (_, topic) = state.topic_by_id(work.partition.topic)?;
+            topic.partition(work.partition.number)
         };
         let leader_of = |work: &Work| {
-            partition_of(work)
-                .filter(|partition| partition.isr.len() > 1)
-                .map(|partition| partition.leader)
+            let partition = partition_of(work)?;
+            (partition.isr.len() > 1).then_some(partition.leader)
         };
+
         // Prefer a leader that a producer uses, because producers have more to lose than consumers.
         let of_writers: Vec<_> = work
             .iter()
@@ -196,10 +206,11 @@ impl ScenarioRunner<'_> {
         let Some(leader) = leader else {
             return not_tested("the partitions in use have no second in-sync replica");
         };
+
         Ok((leader, work.iter().filter(|work| leader_of(work) == Some(leader)).copied().collect()))
     }
 
-    /// Returns the time after which a success is not from this broker.
+    /// Kills a broker, and returns the time after which a success cannot be from this broker.
     pub(super) fn kill(&mut self, id: i32) -> Result<Millis, EarlyEnd> {
         self.cluster.kill(id)?;
         self.down.push(id);
@@ -216,14 +227,13 @@ impl ScenarioRunner<'_> {
     /// Waits until the controller has given the partitions of a dead broker to others.
     pub(super) async fn wait_for_failover(&self, id: i32) -> Result<(), ClusterError> {
         let is_replaced = |cluster: &EmbeddedCluster| {
-            cluster.up_to_date_controller().is_some()
-                && cluster
-                    .registry
-                    .cluster_state()
-                    .topics
-                    .values()
-                    .flat_map(|topic| &topic.partitions)
-                    .all(|known| known.leader != id)
+            if cluster.up_to_date_controller().is_none() {
+                return false;
+            }
+
+            let state = cluster.registry.cluster_state();
+            let mut partitions = state.topics.values().flat_map(|topic| &topic.partitions);
+            partitions.all(|known| known.leader != id)
         };
         self.cluster.wait(&format!("new leaders in place of broker {id}"), is_replaced).await
     }
@@ -237,6 +247,7 @@ impl ScenarioRunner<'_> {
                 Err(error) => return Err(error),
             }
         }
+
         let is_in_sync = |cluster: &EmbeddedCluster| {
             let state = cluster.registry.cluster_state();
             let mut partitions = state.topics.values().flat_map(|topic| &topic.partitions);
@@ -265,16 +276,19 @@ impl ScenarioRunner<'_> {
     /// after `since`, or on any from now on.
     pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         self.restore().await?;
+
         // A client can be without a connection while it backs off.
         let patience = NEED_TIMEOUT.min(self.timeout / 2);
         let healed_at = self.now();
         let healed = Some(Healed { at: healed_at, ends_count_at: healed_at + to_millis(patience) });
         let has_resumed =
             |status: &JournalStatus| find_idle(status, touched, since, healed).is_none();
+
         if self.program.is_some() {
             self.wait_for_need(has_resumed).await;
             return Ok(());
         }
+
         while !self.until(self.timeout, has_resumed).await {
             let status = self.status();
             let awaited: Vec<Work> = touched
@@ -335,27 +349,30 @@ fn find_idle<'a>(
                     .any(|other| (other.partition, other.role) == (work.partition, work.role))
             };
             // A program can replace a client with one of another name.
-            (work.client == before.client || !client.is_connected)
-                && work.role == before.role
-                && (healed.is_some_and(|healed| work.last_at > healed.at)
-                    || (work.last_at > since && is_touched()))
+            let is_same_worker =
+                (work.client == before.client || !client.is_connected) && work.role == before.role;
+            let is_after_healing = healed.is_some_and(|healed| work.last_at > healed.at);
+            is_same_worker && (is_after_healing || (work.last_at > since && is_touched()))
         };
-        !(status.work.iter().any(has_resumed)
-            || (client.has_ended && healed.is_some_and(|healed| status.now > healed.ends_count_at)))
+
+        let is_gone =
+            client.has_ended && healed.is_some_and(|healed| status.now > healed.ends_count_at);
+        !is_gone && !status.work.iter().any(has_resumed)
     })
 }
 
 /// Whether a client has never written steadily, while reading goes on. A producer of dead letters
 /// may have nothing more to write.
 fn is_rare_writer(status: &JournalStatus, writer: &Work, healed_at: Millis) -> bool {
+    if writer.role != ClientRole::Writer {
+        return false;
+    }
+
     let own =
         status.work.iter().filter(|work| (work.client, work.role) == (writer.client, writer.role));
-    writer.role == ClientRole::Writer
-        && own.map(|work| work.count).sum::<u64>() < STEADY_COUNT
-        && status
-            .work
-            .iter()
-            .any(|work| work.role == ClientRole::Reader && work.last_at > healed_at)
+    let writes: u64 = own.map(|work| work.count).sum();
+    let is_reading = |work: &Work| work.role == ClientRole::Reader && work.last_at > healed_at;
+    writes < STEADY_COUNT && status.work.iter().any(is_reading)
 }
 
 /// Whether a reader that does not fetch still commits the records that it has. That ends when it

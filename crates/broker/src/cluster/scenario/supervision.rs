@@ -91,14 +91,18 @@ impl EmbeddedCluster {
             last_unsupported_request: status.last_unsupported_request.as_deref().map(str::to_owned),
             ..ClientTraffic::default()
         };
+
         for work in &status.work {
             let Some((topic, _)) = state.topic_by_id(work.partition.topic) else { continue };
             if work.role == ClientRole::Writer {
                 traffic.written_topics.insert(topic.clone());
-                traffic.topics_without_acks_all.extend((work.acks >= 0).then(|| topic.clone()));
+                if work.acks >= 0 {
+                    traffic.topics_without_acks_all.insert(topic.clone());
+                }
                 traffic.awaits_acknowledgements |= work.acks != 0;
                 continue;
             }
+
             let partition = (topic.clone(), work.partition.number);
             *traffic.rereads.entry(partition.clone()).or_default() += work.rereads;
             if work.position >= 0 {
@@ -106,6 +110,7 @@ impl EmbeddedCluster {
                 *position = work.position.max(*position);
             }
         }
+
         traffic
     }
 
@@ -124,22 +129,17 @@ impl EmbeddedCluster {
         for event in self.journal.copy().unwrap_or_default().events {
             match event.action {
                 ClientAction::Fetch(fetch) if fetch.from < fetch.to => {
-                    histories
-                        .entry(fetch.partition)
-                        .or_default()
-                        .deliveries
-                        .push((event.at, fetch.from..fetch.to));
+                    let history = histories.entry(fetch.partition).or_default();
+                    history.deliveries.push((event.at, fetch.from..fetch.to));
                 }
                 ClientAction::Commit(commit) => {
-                    histories
-                        .entry(commit.partition)
-                        .or_default()
-                        .commits
-                        .push((event.at, commit.offset));
+                    let history = histories.entry(commit.partition).or_default();
+                    history.commits.push((event.at, commit.offset));
                 }
                 _ => {}
             }
         }
+
         let state = self.registry.cluster_state();
         let named = histories.into_iter().filter_map(|(partition, history)| {
             let (topic, _) = state.topic_by_id(partition.topic)?;
@@ -165,19 +165,22 @@ impl EmbeddedCluster {
     pub async fn expire_sessions(&self) -> Result<ExpiredSessions, ClusterError> {
         self.journal.forget_positions();
         let members = self.expire_members(None).await?;
+
         let aborted = AtomicUsize::new(0);
         let abort = || -> BoxFuture<'_, _> {
             Box::pin(async {
                 for id in self.running() {
                     let Some(broker) = self.available_broker(id) else { continue };
                     let coordinator = &broker.transactions;
-                    for open in
-                        coordinator.list(|txn| txn.status == TransactionStatus::Ongoing).await?
-                    {
+                    let ongoing =
+                        coordinator.list(|txn| txn.status == TransactionStatus::Ongoing).await?;
+                    for open in ongoing {
                         let is_aborted =
                             coordinator.expire(&open.transactional_id).await.receive().await?;
                         aborted.fetch_add(is_aborted.into(), Ordering::Relaxed);
                     }
+
+                    // The error makes `ask_coordinator` try again, until all markers are written.
                     if !coordinator.list(|txn| txn.status.needs_markers()).await?.is_empty() {
                         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
                     }
@@ -185,6 +188,7 @@ impl EmbeddedCluster {
                 Ok(())
             })
         };
+
         self.ask_coordinator("the end of all transactions", abort).await?;
         Ok(ExpiredSessions { members, transactions: aborted.into_inner() })
     }
