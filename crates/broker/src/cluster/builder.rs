@@ -225,7 +225,8 @@ impl EmbeddedClusterBuilder {
     ///
     /// use milena_broker::EmbeddedCluster;
     ///
-    /// static CLUSTER: LazyLock<EmbeddedCluster> = LazyLock::new(|| EmbeddedCluster::builder().start_blocking().unwrap());
+    /// static CLUSTER: LazyLock<EmbeddedCluster> =
+    ///     LazyLock::new(|| EmbeddedCluster::builder().start_blocking().unwrap());
     ///
     /// CLUSTER.block_on(CLUSTER.create_topic("orders", 1, 3)).unwrap();
     /// ```
@@ -259,17 +260,21 @@ impl EmbeddedClusterBuilder {
             );
             return Err(BrokerError::InvalidConfig(reason).into());
         }
-        // Before a file is created.
-        (1..=self.brokers).try_for_each(|id| self.address(id).map(drop))?;
+
+        // Check the ports first, so that a start that cannot succeed creates no file.
+        for id in 1..=self.brokers {
+            self.address(id)?;
+        }
+
         let (fs, dir) = self.location();
         check_owner(&fs, &dir, if self.is_secured { &SECURED_FILES } else { &[] }).await?;
         let data_dir = lock_with_retries(&log_files().wrap(fs.clone()), &dir).await?;
+
         let prepared = blocking(move || self.prepare(&fs, data_dir)).await;
-        // Pass on a panic from a closure that was given to `configure`.
-        let prepared = prepared.map_err(|error| {
-            error
-                .try_into_panic()
-                .map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
+        let prepared = prepared.map_err(|error| match error.try_into_panic() {
+            // Pass on a panic from a closure that was given to `configure`.
+            Ok(panic) => std::panic::resume_unwind(panic),
+            Err(_) => BrokerError::Cancelled,
         });
         EmbeddedCluster::start_brokers(prepared??, runtime).await
     }
@@ -281,6 +286,7 @@ impl EmbeddedClusterBuilder {
         data_dir: DataDir,
     ) -> Result<PreparedCluster, BrokerError> {
         check_data_dir(&data_dir, self.brokers.try_into().unwrap_or(0))?;
+
         let store = RegistryStore::new(
             data_dir.file_system().clone(),
             data_dir.path(),
@@ -288,25 +294,23 @@ impl EmbeddedClusterBuilder {
         );
         let reserve = store.reserve().clone();
         let has_data = count_brokers(&**fs, data_dir.path()) > 0;
-        let host = self
-            .advertised_host
-            .as_deref()
-            .and_then(bare_host)
-            .map_or_else(|| self.listen.ip().to_string(), str::to_owned);
+
+        let host = match self.advertised_host.as_deref().and_then(bare_host) {
+            Some(host) => host.to_owned(),
+            None => self.listen.ip().to_string(),
+        };
         let secured = SecuredSetup::open(&data_dir, self.is_secured, host)?;
+
         let cluster_secret = SecurityConfig::default().cluster_secret;
         let mut configs = Vec::new();
         for id in 1..=self.brokers {
-            let mut config = self.config(
-                id,
-                fs,
-                data_dir.path().join(format!("{BROKER_DIR}{id}")),
-                secured.as_ref(),
-            )?;
+            let dir = data_dir.path().join(format!("{BROKER_DIR}{id}"));
+            let mut config = self.config(id, fs, dir, secured.as_ref())?;
             config.security.cluster_secret = cluster_secret.clone();
             configs.push(config);
         }
         let session_timeout = self.session_timeout_of(&configs[0])?;
+
         // One warning for all brokers and all of their restarts.
         let mut ignored = BTreeSet::new();
         for config in &mut configs {
@@ -314,23 +318,29 @@ impl EmbeddedClusterBuilder {
         }
         ignored.remove("broker.session.timeout.ms");
         warn_of_ignored_settings("the brokers", &ignored);
+
         // This comes after the validation, because a rejected setting must not leave the directory
         // secured.
         if let Some(secured) = &secured {
             secured.save(&data_dir)?;
         }
+
         let registry = ClusterRegistry::open_as(
             store,
             RegistryConfig { session_timeout },
             configs[0].cluster_id.as_deref(),
         )?;
         registry.set_passwords(&configs[0].scram_users).map_err(to_broker_error)?;
+
         if let Some(secured) = &secured {
             secured.create_users(&registry)?;
-            for config in configs.iter().filter(|_| self.data_dir.is_some()) {
-                create_private_dir(&config.data_dir)?;
+            if self.data_dir.is_some() {
+                for config in &configs {
+                    create_private_dir(&config.data_dir)?;
+                }
             }
         }
+
         apply_remembered_settings(&data_dir, &reserve, has_data, &mut configs)?;
         Ok(PreparedCluster {
             configs,
@@ -343,10 +353,11 @@ impl EmbeddedClusterBuilder {
 
     /// Returns the session timeout, which can also be given as a broker setting, as in Kafka.
     fn session_timeout_of(&self, config: &BrokerConfig) -> Result<Duration, BrokerError> {
-        let set = config.stored_settings.get("broker.session.timeout.ms");
-        let timeout = set.map_or(self.session_timeout, |millis| {
-            Duration::from_millis(millis.parse().unwrap_or(0))
-        });
+        let timeout = match config.stored_settings.get("broker.session.timeout.ms") {
+            Some(millis) => Duration::from_millis(millis.parse().unwrap_or(0)),
+            None => self.session_timeout,
+        };
+
         if timeout.is_zero() {
             return Err(BrokerError::InvalidConfig(
                 "broker.session.timeout.ms must be more than 0".to_owned(),
@@ -366,19 +377,21 @@ impl EmbeddedClusterBuilder {
     /// The address of a broker for clients.
     fn address(&self, id: i32) -> Result<SocketAddr, BrokerError> {
         let mut bind = self.listen;
-        if bind.port() != 0 {
-            let port = u16::try_from(i32::from(bind.port()) + id - 1);
-            let none = || {
-                format!(
-                    "no port left for broker {id}: broker 1 uses port {}, so choose a lower one",
-                    bind.port()
-                )
-            };
-            bind.set_port(port.map_err(|_| BrokerError::InvalidConfig(none()))?);
+        if bind.port() == 0 {
+            return Ok(bind);
         }
+
+        let Ok(port) = u16::try_from(i32::from(bind.port()) + id - 1) else {
+            return Err(BrokerError::InvalidConfig(format!(
+                "no port left for broker {id}: broker 1 uses port {}, so choose a lower one",
+                bind.port()
+            )));
+        };
+        bind.set_port(port);
         Ok(bind)
     }
 
+    /// Returns the configuration of one broker: our defaults, changed by the caller's settings.
     fn config(
         &self,
         id: i32,
@@ -389,8 +402,7 @@ impl EmbeddedClusterBuilder {
         let bind = self.address(id)?;
         let advertised_host = self.advertised_host.clone();
         let external = ListenerConfig { bind, advertised_host, ..ListenerConfig::loopback(0) };
-        let mut internal =
-            ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
+        let internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
         let mut config = BrokerConfig {
             node_id: id,
             file_system: fs.clone(),
@@ -400,6 +412,7 @@ impl EmbeddedClusterBuilder {
             default_replication_factor: self.brokers.min(3).try_into().unwrap_or(3),
             ..BrokerConfig::new(&dir)
         };
+
         if let Some(secured) = secured {
             secured.configure(&mut config)?;
         }
@@ -413,51 +426,70 @@ impl EmbeddedClusterBuilder {
             }
             config.data_dir = dir;
         }
-        // The setting `listeners` replaces all of them.
-        if config.inter_broker_listener() == INTERNAL {
-            while config.declared_listeners.contains(&internal.name) {
-                internal.name.insert_str(0, INTERNAL_PREFIX);
-                config.inter_broker_listener_name = Some(internal.name.clone());
-            }
-            if config.listeners.iter().all(|listener| listener.name != internal.name) {
-                config.listeners.push(internal);
-            }
+
+        restore_internal_listener(&mut config, internal);
+        drop_unused_inter_broker_login(&mut config);
+        if self.has_tool_listener {
+            add_tool_listener(&mut config);
         }
-        // If the settings name a client listener as the inter-broker listener, the configured login
-        // is meant for that listener. Our brokers use their own, so it does not apply.
-        let of_kafka = config.declared_listeners.inter_broker();
-        if of_kafka.is_some_and(|name| config.is_for_clients(name))
-            || config.declared_listeners.contains(INTERNAL)
-        {
-            config.security.inter_broker_mechanism = None;
-        }
-        // GSSAPI is Kafka's default mechanism, so ignore it unless the inter-broker listener really
-        // uses SASL.
-        if !config.security.protocol(config.inter_broker_listener()).has_sasl() {
-            config
-                .security
-                .inter_broker_mechanism
-                .take_if(|mechanism| *mechanism == Mechanism::Gssapi);
-        }
-        if let Some(first) = config.listeners.first().filter(|_| self.has_tool_listener) {
-            let bind = SocketAddr::new(first.bind.ip(), 0);
-            config.security.set_protocol(TOOLS, config.security.protocol(&first.name));
-            config.listeners.push(ListenerConfig {
-                name: TOOLS.to_owned(),
-                bind,
-                ..ListenerConfig::loopback(0)
-            });
-            config.tool_listener_name = Some(TOOLS.to_owned());
-        }
+
         if secured.is_some() {
             SecuredSetup::enforce(&mut config)?;
         }
+
         // All brokers share the limit of this process for open files.
         let listeners = config.listeners.len() * usize::try_from(self.brokers).unwrap_or(1);
         for limit in [&mut config.socket.max_connections, &mut config.socket.max_broker_connections]
         {
             *limit = max_connections_of(listeners).min(*limit);
         }
+
         Ok(config)
     }
+}
+
+/// Adds the listener for requests between brokers again if the setting `listeners`, which replaces
+/// all listeners, has removed it. It gets a name that the setting does not use.
+fn restore_internal_listener(config: &mut BrokerConfig, mut internal: ListenerConfig) {
+    if config.inter_broker_listener() != INTERNAL {
+        return;
+    }
+
+    while config.declared_listeners.contains(&internal.name) {
+        internal.name.insert_str(0, INTERNAL_PREFIX);
+        config.inter_broker_listener_name = Some(internal.name.clone());
+    }
+
+    if config.listeners.iter().all(|listener| listener.name != internal.name) {
+        config.listeners.push(internal);
+    }
+}
+
+/// Removes the SASL mechanism for requests between brokers if it does not apply to their listener.
+fn drop_unused_inter_broker_login(config: &mut BrokerConfig) {
+    // If the settings name a client listener as the inter-broker listener, the configured login
+    // is meant for that listener. Our brokers use their own, so it does not apply.
+    let declared = config.declared_listeners.inter_broker();
+    let names_client_listener = declared.is_some_and(|name| config.is_for_clients(name));
+    if names_client_listener || config.declared_listeners.contains(INTERNAL) {
+        config.security.inter_broker_mechanism = None;
+    }
+
+    // GSSAPI is Kafka's default mechanism, so ignore it unless the inter-broker listener really
+    // uses SASL.
+    let uses_sasl = config.security.protocol(config.inter_broker_listener()).has_sasl();
+    if !uses_sasl && config.security.inter_broker_mechanism == Some(Mechanism::Gssapi) {
+        config.security.inter_broker_mechanism = None;
+    }
+}
+
+/// See [`EmbeddedClusterBuilder::tool_listener`].
+fn add_tool_listener(config: &mut BrokerConfig) {
+    let Some(first) = config.listeners.first() else { return };
+    let bind = SocketAddr::new(first.bind.ip(), 0);
+    config.security.set_protocol(TOOLS, config.security.protocol(&first.name));
+
+    let listener = ListenerConfig { name: TOOLS.to_owned(), bind, ..ListenerConfig::loopback(0) };
+    config.listeners.push(listener);
+    config.tool_listener_name = Some(TOOLS.to_owned());
 }

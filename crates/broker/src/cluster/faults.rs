@@ -176,29 +176,15 @@ impl EmbeddedCluster {
         if let Some(id) = intercept.on_broker() {
             self.member(id)?;
         }
-        let reason = match intercept.api() {
-            Some(api @ (ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)) => {
-                format!(
-                    "{api} requests cannot be intercepted: to make logins fail, change the password"
-                )
-            }
-            Some(api) if !is_served(api) => {
-                format!(
-                    "{api} requests cannot be intercepted: embedded brokers do not support this API"
-                )
-            }
-            Some(api) if intercept.has_topic() && !APIS_WITH_TOPICS.contains(&api) => {
-                let apis = APIS_WITH_TOPICS.map(ApiKey::name).join(", ");
-                format!("an intercept of {api} cannot select a topic: that works for {apis}")
-            }
-            _ => {
-                let scope = intercept
-                    .on_broker()
-                    .map_or(FaultScope::AllBrokers, |id| FaultScope::Brokers(vec![id]));
-                return self.intercept_as(intercept.describe(&action), scope, intercept, action);
-            }
+        if let Some(reason) = why_unsupported(&intercept) {
+            return Err(BrokerError::InvalidConfig(reason).into());
+        }
+
+        let scope = match intercept.on_broker() {
+            Some(id) => FaultScope::Brokers(vec![id]),
+            None => FaultScope::AllBrokers,
         };
-        Err(BrokerError::InvalidConfig(reason).into())
+        self.intercept_as(intercept.describe(&action), scope, intercept, action)
     }
 
     /// Cuts a client off like a crash of its host: the brokers handle no more requests with this
@@ -213,12 +199,12 @@ impl EmbeddedCluster {
     /// [`ClusterError::Cluster`] if the id is empty.
     pub fn cut_client(&self, client_id: &str) -> Result<FaultGuard, ClusterError> {
         if client_id.is_empty() {
-            return Err(BrokerError::InvalidConfig(
-                "the client.id is empty: set client.id in the client".to_owned(),
-            )
-            .into());
+            let reason = "the client.id is empty: set client.id in the client".to_owned();
+            return Err(BrokerError::InvalidConfig(reason).into());
         }
+
         self.journal.excuse_members(|name| name.id == client_id);
+
         let what = format!("cut client {client_id}");
         let scope = FaultScope::Client(client_id.to_owned());
         self.intercept_as(
@@ -238,6 +224,7 @@ impl EmbeddedCluster {
     ) -> Result<FaultGuard, ClusterError> {
         let begun = self.intercepts.begin(intercept, action);
         let (id, hits) = begun.map_err(|error| BrokerError::InvalidConfig(error.to_string()))?;
+
         let intercepts = Arc::downgrade(&self.intercepts);
         let undo: Undo = Box::new(move || {
             if let Some(intercepts) = intercepts.upgrade() {
@@ -256,6 +243,7 @@ impl EmbeddedCluster {
         hits: Option<Arc<AtomicU64>>,
     ) -> FaultGuard {
         let number = self.journal.begin_fault(what.clone(), scope);
+
         let journal = Arc::downgrade(&self.journal);
         undo.push(Box::new(move || {
             if let Some(journal) = journal.upgrade() {
@@ -293,6 +281,7 @@ impl EmbeddedCluster {
         self.member(id)?.faults.machine.heal();
         self.network.heal(Some(id));
         self.intercepts.heal(Some(id));
+
         self.journal.end_faults(|_, fault| {
             fault.scope != FaultScope::NotRunning(id) && fault.scope.brokers().contains(&id)
         });
@@ -306,6 +295,7 @@ impl EmbeddedCluster {
         for member in self.members.values() {
             member.faults.machine.heal();
         }
+
         self.journal.end_faults(|_, fault| !matches!(fault.scope, FaultScope::NotRunning(_)));
     }
 
@@ -323,6 +313,7 @@ impl EmbeddedCluster {
     fn two_members(&self, a: i32, b: i32) -> Result<(), ClusterError> {
         self.member(a)?;
         self.member(b)?;
+
         if a == b {
             let reason = format!("a partition needs two different brokers, but both ids are {a}");
             return Err(BrokerError::InvalidConfig(reason).into());
@@ -338,6 +329,7 @@ impl EmbeddedCluster {
     ) -> Result<FaultGuard, ClusterError> {
         let machine = &self.member(id)?.faults.machine;
         let fault = machine.begin(fault);
+
         let machine = Arc::downgrade(machine);
         let undo: Undo = Box::new(move || {
             if let Some(machine) = machine.upgrade() {
@@ -362,7 +354,7 @@ impl EmbeddedCluster {
         scope: FaultScope,
         faults: impl IntoIterator<Item = NetFault>,
     ) -> FaultGuard {
-        let undo = |fault| -> Undo {
+        let begin = |fault| -> Undo {
             let id = self.network.begin(fault);
             let network = Arc::downgrade(&self.network);
             Box::new(move || {
@@ -371,6 +363,31 @@ impl EmbeddedCluster {
                 }
             })
         };
-        self.guard(what, scope, faults.into_iter().map(undo).collect(), None)
+
+        self.guard(what, scope, faults.into_iter().map(begin).collect(), None)
     }
+}
+
+/// Returns the reason if the brokers cannot intercept the requests that `intercept` selects.
+fn why_unsupported(intercept: &Intercept) -> Option<String> {
+    let api = intercept.api()?;
+
+    if matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) {
+        return Some(format!(
+            "{api} requests cannot be intercepted: to make logins fail, change the password"
+        ));
+    }
+
+    if !is_served(api) {
+        return Some(format!(
+            "{api} requests cannot be intercepted: embedded brokers do not support this API"
+        ));
+    }
+
+    if intercept.has_topic() && !APIS_WITH_TOPICS.contains(&api) {
+        let apis = APIS_WITH_TOPICS.map(ApiKey::name).join(", ");
+        return Some(format!("an intercept of {api} cannot select a topic: that works for {apis}"));
+    }
+
+    None
 }

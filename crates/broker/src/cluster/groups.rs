@@ -8,6 +8,7 @@ use milena_protocol::messages::ConsumerProtocolAssignment;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::records::Remainder;
 use super::{ClusterError, EmbeddedCluster, WAIT_TIMEOUT, is_unavailable};
 use crate::coordinator::group::{CONSUMER_PROTOCOL_TYPE, LeavingMember, decode_embedded};
 use crate::metadata_cache::OFFSETS_TOPIC;
@@ -67,6 +68,13 @@ impl GroupStatus {
     }
 }
 
+/// What a coordinator reports about the members of a group.
+#[derive(Default)]
+struct Membership {
+    state: String,
+    members: Vec<GroupMemberStatus>,
+}
+
 impl EmbeddedCluster {
     /// Returns the ids of the groups, sorted.
     ///
@@ -78,6 +86,7 @@ impl EmbeddedCluster {
                 let count = self.partition_count(OFFSETS_TOPIC).unwrap_or(0);
                 let leaders: Option<BTreeSet<i32>> =
                     (0..count).map(|partition| self.leader(OFFSETS_TOPIC, partition)).collect();
+
                 let mut ids = BTreeSet::new();
                 for leader in &leaders.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)? {
                     let broker = self
@@ -88,6 +97,7 @@ impl EmbeddedCluster {
                 Ok(ids.into_iter().collect())
             })
         };
+
         self.ask_coordinator("the coordinators of all groups", list).await
     }
 
@@ -107,38 +117,34 @@ impl EmbeddedCluster {
         if self.partition_count(OFFSETS_TOPIC).is_none() {
             return Ok(status);
         }
+
         let describe = || -> BoxFuture<'_, _> {
             Box::pin(async {
                 let broker = self.group_coordinator(id)?;
-                let members = describe_members(&broker, id).await?;
-                Ok((
-                    members,
-                    broker
-                        .groups
-                        .offsets(id.to_owned(), None, None)
-                        .await
-                        .receive()
-                        .await?
-                        .committed,
-                ))
+                let membership = describe_members(&broker, id).await?;
+                let reply = broker.groups.offsets(id.to_owned(), None, None).await;
+                Ok((membership, reply.receive().await?.committed))
             })
         };
-        let (members, committed) =
+        let (membership, committed) =
             self.ask_coordinator(&format!("the coordinator of group {id}"), describe).await?;
-        if let Some(members) = members {
-            (status.state, status.members) = members;
+        if let Some(Membership { state, members }) = membership {
+            status.state = state;
+            status.members = members;
         }
+
         let assigned =
             status.members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
         let topics: BTreeSet<String> = assigned.chain(committed.keys()).cloned().collect();
+
         for topic in topics {
             for partition in 0..self.partition_count(&topic).unwrap_or(0) {
                 let committed = committed
                     .get(&topic)
                     .and_then(|topic| topic.get(&partition))
                     .map(|value| value.offset);
-                let (end, is_caught_up) =
-                    self.check_rest(&topic, partition, committed.unwrap_or(0)).await?;
+                let Remainder { end, is_empty: is_caught_up } =
+                    self.remainder(&topic, partition, committed.unwrap_or(0)).await?;
                 status.offsets.push(GroupOffset {
                     topic: topic.clone(),
                     partition,
@@ -148,6 +154,7 @@ impl EmbeddedCluster {
                 });
             }
         }
+
         Ok(status)
     }
 
@@ -167,14 +174,17 @@ impl EmbeddedCluster {
     ) -> Result<usize, ClusterError> {
         let matches = |id: &str| client_id.is_none_or(|wanted| wanted == id);
         self.journal.excuse_members(|name| matches(&name.id));
+
         let mut count = 0;
         for group in self.groups().await? {
             let expire = || -> BoxFuture<'_, _> {
                 Box::pin(async {
                     let broker = self.group_coordinator(&group)?;
-                    let (_, members) = describe_members(&broker, &group).await?.unwrap_or_default();
-                    let members = members.into_iter().filter(|member| matches(&member.client_id));
-                    let leaving: Vec<_> = members
+                    let membership = describe_members(&broker, &group).await?.unwrap_or_default();
+                    let leaving: Vec<_> = membership
+                        .members
+                        .into_iter()
+                        .filter(|member| matches(&member.client_id))
                         .map(|member| LeavingMember {
                             member_id: member.member_id,
                             instance_id: None,
@@ -183,20 +193,16 @@ impl EmbeddedCluster {
                     if leaving.is_empty() {
                         return Ok(0);
                     }
-                    Ok(broker
-                        .groups
-                        .leave(group.clone(), leaving)
-                        .await
-                        .receive()
-                        .await?
-                        .iter()
-                        .flatten()
-                        .count())
+
+                    let reply = broker.groups.leave(group.clone(), leaving).await;
+                    let results = reply.receive().await?;
+                    Ok(results.iter().flatten().count())
                 })
             };
             count +=
                 self.ask_coordinator(&format!("the coordinator of group {group}"), expire).await?;
         }
+
         Ok(count)
     }
 
@@ -208,12 +214,12 @@ impl EmbeddedCluster {
 
     pub(super) fn group_coordinator(&self, group: &str) -> Result<Arc<BrokerContext>, ErrorCode> {
         let partition_on = |id| self.available_broker(id)?.groups.runtime().partition_for(group);
-        let leader = self
-            .running()
-            .into_iter()
-            .find_map(partition_on)
-            .and_then(|number| self.leader(OFFSETS_TOPIC, number));
-        leader.and_then(|id| self.available_broker(id)).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        let partition = self.running().into_iter().find_map(partition_on);
+
+        partition
+            .and_then(|number| self.leader(OFFSETS_TOPIC, number))
+            .and_then(|leader| self.available_broker(leader))
+            .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Repeats `ask` until it succeeds. Any error is taken to mean that the coordinator is moving.
@@ -225,6 +231,7 @@ impl EmbeddedCluster {
         let retries = async {
             let until = Instant::now() + WAIT_TIMEOUT;
             let mut last = ErrorCode::REQUEST_TIMED_OUT;
+
             while Instant::now() < until {
                 match timeout_at(until, ask()).await {
                     Ok(Ok(response)) => return Ok(response),
@@ -233,8 +240,10 @@ impl EmbeddedCluster {
                 }
                 sleep(RETRY_INTERVAL).await;
             }
+
             Err(ClusterError::TimedOut { what: format!("{what} ({last})"), waited: WAIT_TIMEOUT })
         };
+
         self.runtime.run(retries).await
     }
 }
@@ -244,10 +253,11 @@ impl EmbeddedCluster {
 async fn describe_members(
     broker: &BrokerContext,
     group: &str,
-) -> Result<Option<(String, Vec<GroupMemberStatus>)>, ErrorCode> {
+) -> Result<Option<Membership>, ErrorCode> {
     let flatten = |topic: String, numbers: Vec<i32>| {
         numbers.into_iter().map(move |number| (topic.clone(), number))
     };
+
     if let Some(classic) = broker.groups.describe(group.to_owned()).await.receive().await? {
         let is_of_consumers = classic.protocol_type == CONSUMER_PROTOCOL_TYPE;
         let members = classic.members.into_iter().map(|member| {
@@ -262,14 +272,22 @@ async fn describe_members(
                 partitions,
             }
         });
-        return Ok(Some((classic.state.to_owned(), members.collect())));
+        return Ok(Some(Membership {
+            state: classic.state.to_owned(),
+            members: members.collect(),
+        }));
     }
+
     let described = broker.groups.describe_consumer_group(group.to_owned()).await.receive().await?;
+    if !described.error_code.is_ok() {
+        return Ok(None);
+    }
+
     let members = described.members.into_iter().map(|member| {
         let topics = member.assignment.topic_partitions.into_iter();
         let partitions =
             topics.flat_map(|topic| flatten(topic.topic_name, topic.partitions)).collect();
         GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
     });
-    Ok(described.error_code.is_ok().then(|| (described.group_state, members.collect())))
+    Ok(Some(Membership { state: described.group_state, members: members.collect() }))
 }

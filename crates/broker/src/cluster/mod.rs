@@ -1,4 +1,5 @@
-//! [`EmbeddedCluster`]: several brokers in one process. They communicate over real sockets, and tests can kill them.
+//! [`EmbeddedCluster`]: several brokers in one process. They communicate over real sockets, and
+//! tests can kill them.
 
 mod builder;
 mod error;
@@ -172,7 +173,9 @@ impl EmbeddedCluster {
         if !fs.exists(&dir.join(CLUSTER_REGISTRY_FILE)) {
             return None;
         }
+
         let with_dir = i32::try_from(count_brokers(&*fs, dir)).unwrap_or(i32::MAX);
+
         // Read the saved state, because a broker whose directory is lost still has replicas there.
         // If the state is unreadable, the start reports that later.
         let state = RegistryStore::new(fs, dir, CLUSTER_REGISTRY_FILE).load().ok().flatten();
@@ -180,7 +183,8 @@ impl EmbeddedCluster {
             .iter()
             .flat_map(|state| state.cluster.topics.values())
             .flat_map(|topic| &topic.partitions);
-        Some(partitions.flat_map(|partition| &partition.replicas).copied().fold(with_dir, i32::max))
+        let replicas = partitions.flat_map(|partition| &partition.replicas).copied();
+        Some(replicas.fold(with_dir, i32::max))
     }
 
     async fn start_brokers(
@@ -202,6 +206,7 @@ impl EmbeddedCluster {
             data_dir: Some(data_dir),
             runtime,
         };
+
         for mut config in configs {
             let id = config.node_id;
             let _ports =
@@ -212,10 +217,14 @@ impl EmbeddedCluster {
                 ..BrokerFaults::new(id, cluster.network.clone(), cluster.intercepts.clone())
             };
             config.file_system = faults.machine.disk.wrap(config.file_system);
+
             let broker = cluster.start_broker(config.clone(), faults.clone()).await?;
+
+            // Remember the ports that the broker has got, so that a restart uses the same ones.
             for listener in &mut config.listeners {
                 listener.bind = broker.listener_address(&listener.name).unwrap_or(listener.bind);
             }
+
             cluster.members.insert(
                 id,
                 ClusterMember {
@@ -227,20 +236,24 @@ impl EmbeddedCluster {
                 },
             );
             cluster.brokers.lock().insert(id, broker);
+
             // Let broker 1 become the controller before the others start. Otherwise the brokers
             // would race for the role, and a test would occasionally get a different controller.
             cluster.wait_for_election().await?;
         }
+
         cluster.wait("a controller that every broker knows", Self::all_brokers_known).await?;
         for service in services {
             cluster.start_service(service).await?;
         }
+
         if let Some(data_dir) = &cluster.data_dir {
             if let Some(secured) = &cluster.secured {
                 secured.write_client_files(data_dir, &cluster.address())?;
             }
             data_dir.announce(&cluster.announcement())?;
         }
+
         Ok(cluster)
     }
 
@@ -249,6 +262,7 @@ impl EmbeddedCluster {
     async fn wait_for_election(&self) -> Result<(), ClusterError> {
         let mut view = self.registry.watch();
         let elected = async { view.wait_for(|view| view.controller.is_some()).await.is_ok() };
+
         match tokio::time::timeout(WAIT_TIMEOUT, elected).await {
             Ok(true) => Ok(()),
             _ => Err(ClusterError::TimedOut {
@@ -270,9 +284,10 @@ impl EmbeddedCluster {
     }
 
     /// Blocks this thread until `work` is done, for tests without a runtime:
-    /// `cluster.block_on(cluster.create_topic("orders", 1,
-    /// 3))`. `work` can use tokio. A [`runtime`](EmbeddedClusterBuilder::runtime) of the caller
-    /// must run on other threads meanwhile.
+    /// `cluster.block_on(cluster.create_topic("orders", 1, 3))`.
+    ///
+    /// `work` can use tokio. A [`runtime`](EmbeddedClusterBuilder::runtime) of the caller must run
+    /// on other threads meanwhile.
     pub fn block_on<F: Future<Output: Send> + Send>(&self, work: F) -> F::Output {
         self.runtime.block_on(work)
     }
@@ -318,7 +333,10 @@ impl EmbeddedCluster {
     /// Returns the password of the user `client` or `admin`, if the cluster is
     /// [`secured`](EmbeddedClusterBuilder::secured).
     pub fn password(&self, user: &str) -> Option<&str> {
-        let secured = self.secured.as_ref().filter(|_| [ADMIN, CLIENT].contains(&user))?;
+        let secured = self.secured.as_ref()?;
+        if user != ADMIN && user != CLIENT {
+            return None;
+        }
         Some(secured.password(user).expose())
     }
 
@@ -331,6 +349,7 @@ impl EmbeddedCluster {
         if let Some(secured) = &self.secured {
             return secured.log_in(self.address(), user);
         }
+
         let protocol_of = |ClusterMember { config, .. }: &ClusterMember| {
             Some(config.security.protocol(&config.listeners.first()?.name))
         };
@@ -377,10 +396,8 @@ impl EmbeddedCluster {
     /// its session times out. `None` if there is no leader or no such partition.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<i32> {
         let state = self.registry.cluster_state();
-        state
-            .partition(topic, partition)
-            .map(|partition| partition.leader)
-            .filter(|leader| *leader >= 0)
+        let leader = state.partition(topic, partition)?.leader;
+        (leader >= 0).then_some(leader)
     }
 
     /// The in-sync replicas of a partition according to the controller. Empty if there is no such
@@ -433,6 +450,7 @@ impl EmbeddedCluster {
             assignments: Vec::new(),
             configs: configs.iter().map(own).collect(),
         };
+
         self.runtime.run(self.create(topic)).await
     }
 
@@ -443,6 +461,7 @@ impl EmbeddedCluster {
             async move { controller.create_topics(topics, false, WAIT_TIMEOUT).await }
         })
         .await?;
+
         // Wait until the topic is served. The controller has waited for the other brokers, but it
         // or a leader may have died meanwhile.
         let served = self.wait("", |cluster| cluster.is_ready(name)).await;
@@ -484,6 +503,7 @@ impl EmbeddedCluster {
             let what = "a controller that knows which brokers are down, paused or in a black hole";
             self.wait(what, |cluster| cluster.up_to_date_controller().is_some()).await?;
             let Some(controller) = self.up_to_date_controller() else { continue };
+
             match request(controller).await.pop() {
                 // The controller resigned in the meantime. Wait for the next one.
                 Some(Err(error))
@@ -505,9 +525,11 @@ impl EmbeddedCluster {
                 && !broker.is_in_black_hole
                 && !broker.has_failed_disk
         };
+
         if !self.status().iter().all(works) || !self.all_brokers_known() {
             return false;
         }
+
         self.registry.cluster_state().topics.iter().all(|(name, topic)| {
             let is_in_sync = topic
                 .partitions
@@ -517,8 +539,8 @@ impl EmbeddedCluster {
         })
     }
 
-    /// Kills a broker like kill −9 kills a process: its tasks end, its connections are closed, and
-    /// nothing is flushed. The other brokers notice it when its session times out.
+    /// Kills a broker like kill −9 kills a process: its tasks end, its connections are closed,
+    /// and nothing is flushed. The other brokers notice it when its session times out.
     ///
     /// A killed broker may have lost records. If it was the last in-sync replica of a partition,
     /// the partition may have no leader until all of its replicas run again.
@@ -542,14 +564,15 @@ impl EmbeddedCluster {
         self.stop_broker(id, true).await
     }
 
-    /// Stops a broker without recording a fault, because shutting down the whole cluster is not
-    /// one.
+    /// Stops a broker. `is_fault` is false when the whole cluster shuts down, which the journal
+    /// must not record as a fault.
     async fn stop_broker(&self, id: i32, is_fault: bool) -> Result<(), ClusterError> {
         let _lifecycle_lock = self.member(id)?.lifecycle_lock.lock().await;
         let broker = self.remove_running(id)?;
         if is_fault {
             self.record_state(id, Some(STOPPED));
         }
+
         self.runtime
             .run(broker.shutdown())
             .await
@@ -568,12 +591,14 @@ impl EmbeddedCluster {
     pub async fn restart(&self, id: i32) -> Result<(), ClusterError> {
         let ClusterMember { config, faults, lifecycle_lock, .. } = self.member(id)?;
         let _lifecycle_lock = lifecycle_lock.lock().await;
+
         if self.brokers.lock().contains_key(&id) {
             return Err(ClusterError::StillRunning(id));
         }
         if self.network.is_black_hole(id) {
             return Err(ClusterError::Unreachable(id));
         }
+
         let broker = self.start_broker(config.clone(), faults.clone()).await?;
         self.brokers.lock().insert(id, broker);
         self.record_state(id, None);
@@ -603,12 +628,15 @@ impl EmbeddedCluster {
     /// # Errors
     /// Like [`kill`](Self::kill).
     pub fn resume(&self, id: i32) -> Result<(), ClusterError> {
-        self.with_gate(id, TaskGate::open).map(|()| self.record_state(id, None))
+        self.with_gate(id, TaskGate::open)?;
+        self.record_state(id, None);
+        Ok(())
     }
 
-    /// Waits up to 30 s until `condition` returns true. `what` names the expected state for the
-    /// error, for example `wait("a full ISR",
-    /// |cluster| cluster.isr("orders", 0).len() == 3)`.
+    /// Waits up to 30 s until `condition` returns true.
+    ///
+    /// `what` names the expected state for the error, for example
+    /// `wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3)`.
     ///
     /// # Errors
     /// [`ClusterError::TimedOut`] with `what`.
@@ -621,6 +649,7 @@ impl EmbeddedCluster {
             let until = Instant::now() + WAIT_TIMEOUT;
             let mut ticks = interval(POLL_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
             while !condition(self) {
                 if Instant::now() >= until {
                     return Err(ClusterError::TimedOut {
@@ -640,17 +669,18 @@ impl EmbeddedCluster {
     /// # Errors
     /// The first error of [`stop`](Self::stop). All brokers have stopped anyway.
     pub async fn shutdown(mut self) -> Result<(), ClusterError> {
-        let mut outcome = self
-            .data_dir
-            .iter()
-            .try_for_each(DataDir::remove_announcement)
-            .map_err(ClusterError::from);
+        let mut outcome = match &self.data_dir {
+            Some(data_dir) => data_dir.remove_announcement().map_err(ClusterError::from),
+            None => Ok(()),
+        };
         self.services.clear();
+
         loop {
             let running = self.running();
             let controller = self.controller();
             let next = running.iter().find(|id| Some(**id) != controller).or(running.first());
             let Some(id) = next else { return outcome };
+
             let stopped = self.stop_broker(*id, false).await;
             outcome = outcome.and(stopped);
         }
@@ -678,8 +708,9 @@ impl EmbeddedCluster {
         let id = self.registry.watch().borrow().controller?.id;
         let brokers = self.brokers.lock();
         let context = brokers.get(&id)?.context();
-        let acts = context.controller.is_active() && !is_unavailable(context);
-        acts.then(|| (id, context.controller.clone()))
+
+        let is_acting = context.controller.is_active() && !is_unavailable(context);
+        is_acting.then(|| (id, context.controller.clone()))
     }
 
     /// Returns the controller, unless it still counts a dead, paused or cut-off broker as alive: it
@@ -689,10 +720,13 @@ impl EmbeddedCluster {
         let brokers = self.brokers.lock();
         let cache = brokers.get(&id)?.context().metadata_cache.load();
         let view = self.registry.watch().borrow().clone();
-        let counts = |id: &i32| cache.broker(*id).is_some() || view.brokers.contains_key(id);
-        let takes_part =
+
+        let counts_as_alive =
+            |id: &i32| cache.broker(*id).is_some() || view.brokers.contains_key(id);
+        let is_available =
             |id: &i32| brokers.get(id).is_some_and(|broker| !is_unavailable(broker.context()));
-        self.members.keys().all(|id| takes_part(id) || !counts(id)).then_some(controller)
+        let is_up_to_date = self.members.keys().all(|id| is_available(id) || !counts_as_alive(id));
+        is_up_to_date.then_some(controller)
     }
 
     fn all_brokers_known(&self) -> bool {
@@ -716,6 +750,7 @@ impl EmbeddedCluster {
                 .iter()
                 .all(|known| leads(&brokers, known.leader, topic, known.partition))
         };
+
         brokers
             .values()
             .map(Broker::context)
@@ -728,23 +763,23 @@ impl EmbeddedCluster {
         let state = self.registry.cluster_state();
         let brokers = self.brokers.lock();
         let partitions = state.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
-        let leaderless = (0..).zip(partitions).filter(|(number, partition)| {
-            let is_here = brokers
-                .get(&partition.leader)
-                .is_some_and(|broker| !is_unavailable(broker.context()));
-            !is_here || !leads(&brokers, partition.leader, topic, *number)
-        });
-        let mut lacking: Vec<String> = leaderless
-            .map(|(number, partition)| match partition.leader {
-                0.. => {
-                    format!("partition {number} waits for its leader, broker {}", partition.leader)
-                }
-                _ => format!(
-                    "partition {number} has no leader among brokers {:?}",
-                    partition.replicas
-                ),
-            })
-            .collect();
+
+        let mut lacking = Vec::new();
+        for (number, partition) in (0..).zip(partitions) {
+            let leader = partition.leader;
+            let is_available =
+                brokers.get(&leader).is_some_and(|broker| !is_unavailable(broker.context()));
+            if is_available && leads(&brokers, leader, topic, number) {
+                continue;
+            }
+
+            lacking.push(if leader >= 0 {
+                format!("partition {number} waits for its leader, broker {leader}")
+            } else {
+                format!("partition {number} has no leader among brokers {:?}", partition.replicas)
+            });
+        }
+
         if lacking.is_empty() {
             lacking.push("not all brokers know its leaders".to_owned());
         }
@@ -752,15 +787,16 @@ impl EmbeddedCluster {
             let more = lacking.split_off(MAX_NAMED_PARTITIONS).len();
             lacking.push(format!("and {more} more"));
         }
+
         lacking
     }
 }
 
 /// Whether a broker leads a partition and has received its role.
 fn leads(brokers: &BTreeMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
-    let partition =
-        brokers.get(&id).map(|broker| broker.context().replica_manager.partition(topic, number));
-    matches!(partition, Some(Ok(partition)) if partition.check_leader(-1).is_ok())
+    let Some(broker) = brokers.get(&id) else { return false };
+    let partition = broker.context().replica_manager.partition(topic, number);
+    partition.is_ok_and(|partition| partition.check_leader(-1).is_ok())
 }
 
 /// Whether a broker is paused or in a black hole. Such a broker may not know yet that it was
@@ -782,6 +818,7 @@ fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
         );
         return Err(BrokerError::InvalidConfig(reason));
     }
+
     let present = count_brokers(&**fs, path);
     if present > count {
         let reason = format!(
@@ -791,6 +828,7 @@ fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
         );
         return Err(BrokerError::InvalidConfig(reason));
     }
+
     Ok(())
 }
 
@@ -812,6 +850,7 @@ fn reserve(config: &mut BrokerConfig) -> Result<Arc<[PortReservation]>, BrokerEr
         listener.bind = reserved.address;
         Ok(reserved)
     };
+
     config.listeners.iter_mut().map(reserve).collect()
 }
 
@@ -830,11 +869,13 @@ impl PortReservation {
         if !crate::os::CAN_RESERVE_PORTS {
             return Ok(Self { _socket: None, address });
         }
+
         let socket = socket2::Socket::new(
             socket2::Domain::for_address(address),
             socket2::Type::STREAM,
             None,
         )?;
+
         if address.port() == 0 {
             socket.bind(&address.into())?;
             socket.set_reuse_address(true)?;
@@ -843,6 +884,7 @@ impl PortReservation {
             socket.set_reuse_address(true)?;
             socket.bind(&address.into())?;
         }
+
         let bound = socket.local_addr()?.as_socket();
         Ok(Self { _socket: Some(socket), address: bound.unwrap_or(address) })
     }

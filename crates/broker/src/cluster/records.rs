@@ -27,7 +27,7 @@ const READ_BYTES: usize = 4 << 20;
 pub(super) const MAX_BATCH_INFLATED: usize = 256 << 20;
 /// The transient errors of an append, which go away when there is a new leader or when replicas
 /// return.
-const PASSING_ERRORS: [ErrorCode; 3] = [
+const TRANSIENT_ERRORS: [ErrorCode; 3] = [
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
     ErrorCode::NOT_ENOUGH_REPLICAS,
     ErrorCode::KAFKA_STORAGE_ERROR,
@@ -71,6 +71,14 @@ pub struct StoredRecord {
     pub value: Option<Bytes>,
     /// The headers in their original order.
     pub headers: Headers,
+}
+
+/// The part of a partition between an offset and the high watermark.
+pub(super) struct Remainder {
+    /// The high watermark.
+    pub(super) end: i64,
+    /// Whether this part has only markers and aborted records.
+    pub(super) is_empty: bool,
 }
 
 impl EmbeddedCluster {
@@ -147,6 +155,7 @@ impl EmbeddedCluster {
         let count = self
             .partition_count(topic)
             .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+
         let refused = |code, message| Err(ClusterError::Refused { code, message });
         if !(0..count).contains(&partition) {
             let message =
@@ -162,6 +171,7 @@ impl EmbeddedCluster {
         if records.is_empty() {
             return refused(ErrorCode::INVALID_RECORD, "no records: pass at least one".to_owned());
         }
+
         let writing = async {
             timeout(waited.min(MAX_TIMEOUT), self.write_once(topic, partition, encode(records)))
                 .await
@@ -172,6 +182,8 @@ impl EmbeddedCluster {
         })
     }
 
+    /// Appends `batch` and waits until it is committed. Appends it again only if the leader's log
+    /// does not have the earlier attempt, as after the election of a replica that never got it.
     async fn write_once(
         &self,
         topic: &str,
@@ -181,18 +193,20 @@ impl EmbeddedCluster {
         let mut appended: Option<SeenAppend> = None;
         loop {
             if let Some(leader) = self.leader_replica(topic, partition) {
-                let is_in_log = |append: &&SeenAppend| {
+                let is_in_log = |append: &SeenAppend| {
                     *append.offsets.end() < leader.reader().log_end_offset()
                         && append.epochs.contains(&leader.epoch_for_offset(*append.offsets.start()))
                 };
-                match appended.as_ref().filter(is_in_log).map(|append| append.offsets.clone()) {
-                    Some(offsets) if leader.high_watermark() > *offsets.end() => {
-                        return Ok(*offsets.start());
+                match &appended {
+                    Some(append) if is_in_log(append) => {
+                        if leader.high_watermark() > *append.offsets.end() {
+                            return Ok(*append.offsets.start());
+                        }
                     }
-                    Some(_) => {}
-                    None => appended = self.append(&leader, batch.clone()).await?.or(appended),
+                    _ => appended = self.append(&leader, batch.clone()).await?.or(appended),
                 }
             }
+
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -205,6 +219,7 @@ impl EmbeddedCluster {
     ) -> Result<Option<SeenAppend>, ClusterError> {
         let id = leader.leader().0;
         let Some(broker) = self.available_broker(id) else { return Ok(None) };
+
         let now_ms = broker.clock.now_ms();
         let now = broker.replica_manager.now();
         let origin = AppendOrigin::Client;
@@ -217,15 +232,17 @@ impl EmbeddedCluster {
             now_ms,
             now,
         };
+
         let Appended { info, led_since } = match leader.append(append).await {
             Ok(appended) => appended,
-            Err(rejection) if PASSING_ERRORS.contains(&rejection.code) => return Ok(None),
+            Err(rejection) if TRANSIENT_ERRORS.contains(&rejection.code) => return Ok(None),
             Err(AppendRejection { code, message, .. }) => {
                 let message = message
                     .unwrap_or_else(|| format!("{} does not accept the records", leader.name()));
                 return Err(ClusterError::Refused { code, message });
             }
         };
+
         let seen = SeenAppend {
             partition: JournalPartition {
                 topic: leader.topic_id(),
@@ -253,6 +270,7 @@ impl EmbeddedCluster {
         let count = self
             .partition_count(topic)
             .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+
         let mut records = Vec::new();
         for partition in 0..count {
             records.extend(self.read_from(topic, partition, 0, is_committed).await?);
@@ -272,23 +290,23 @@ impl EmbeddedCluster {
         self.read_partition(topic, partition, read).await
     }
 
-    /// Returns the high watermark, and whether only markers and aborted records lie between
-    /// `offset` and it.
-    pub(super) async fn check_rest(
+    /// Describes what a consumer at `offset` still has to read.
+    pub(super) async fn remainder(
         &self,
         topic: &str,
         partition: i32,
         offset: i64,
-    ) -> Result<(i64, bool), ClusterError> {
+    ) -> Result<Remainder, ClusterError> {
         let read = move |view: &PartitionView<'_>| {
             let offsets = offset.max(view.log.log_start_offset())..view.high_watermark;
             let aborted = view.log.aborted_transactions(offsets.start, offsets.end);
+
             let mut is_empty = true;
             read_batches(view, offsets, &mut |batch| {
                 is_empty = batch.is_control() || is_aborted(batch.header(), &aborted);
                 Ok(is_empty)
             })?;
-            Ok((view.high_watermark, is_empty))
+            Ok(Remainder { end: view.high_watermark, is_empty })
         };
         self.read_partition(topic, partition, read).await
     }
@@ -318,14 +336,14 @@ impl EmbeddedCluster {
                     .await?;
                 continue;
             };
+
             let reading = blocking(move || {
                 let view = leader.view();
                 let result = read(&view);
                 view.check().is_ok().then_some(result)
             });
-            if let Some(result) =
-                self.runtime.run(reading).await.map_err(|_| BrokerError::Cancelled)?
-            {
+            let read = self.runtime.run(reading).await.map_err(|_| BrokerError::Cancelled)?;
+            if let Some(result) = read {
                 return result.map_err(|source| ClusterError::UnreadableLog {
                     topic: topic.to_owned(),
                     partition,
@@ -341,6 +359,7 @@ impl EmbeddedCluster {
         let leader = self.leader(topic, partition)?;
         let context = Arc::clone(self.brokers.lock().get(&leader)?.context());
         let replica = context.replica_manager.partition(topic, partition).ok()?;
+
         let is_leader = !is_unavailable(&context) && replica.check_leader(-1).is_ok();
         (is_leader && replica.knows_high_watermark()).then_some(replica)
     }
@@ -349,11 +368,13 @@ impl EmbeddedCluster {
 fn encode(records: &[NewRecord]) -> Bytes {
     let mut batch = BatchBuilder::new(Vec::new());
     let now_ms = Clock::default().now_ms();
+
     for NewRecord { key, value, headers, timestamp } in records {
         let headers: Vec<_> =
             headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
         batch.append(timestamp.unwrap_or(now_ms), key.as_deref(), value.as_deref(), &headers);
     }
+
     batch.seal(Seal::default()).into()
 }
 
@@ -364,11 +385,13 @@ pub(super) fn read_batches(
     visit: &mut dyn FnMut(&RecordBatch) -> ReadResult<bool>,
 ) -> ReadResult<()> {
     let Range { start: mut next_offset, end } = offsets;
+
     while next_offset < end {
         let read = view.log.read(next_offset, READ_BYTES, end, true)?;
         if read.next_offset <= next_offset {
             return Err(format!("the log ends at offset {next_offset}, expected {end}").into());
         }
+
         next_offset = read.next_offset;
         for batch in RecordBatches::new(read.records) {
             if !visit(&batch?)? {
@@ -395,17 +418,16 @@ fn read_records(
     is_committed: bool,
 ) -> ReadResult<Vec<StoredRecord>> {
     let start = offset.max(view.log.log_start_offset());
+    let end = if is_committed { view.last_stable_offset } else { view.high_watermark };
+    let aborted = if is_committed { view.log.aborted_transactions(start, end) } else { Vec::new() };
+
     let mut records = Vec::new();
-    let (end, aborted) = match is_committed {
-        true => {
-            (view.last_stable_offset, view.log.aborted_transactions(start, view.last_stable_offset))
-        }
-        false => (view.high_watermark, Vec::new()),
-    };
+
     read_batches(view, start..end, &mut |batch| {
         if batch.is_control() || is_aborted(batch.header(), &aborted) {
             return Ok(true);
         }
+
         for record in batch.records(MAX_BATCH_INFLATED)? {
             let Record { offset, timestamp, key, value, headers } = record?;
             // Skip deleted records, because DeleteRecords can move the log start offset into the
@@ -416,5 +438,6 @@ fn read_records(
         }
         Ok(true)
     })?;
+
     Ok(records)
 }

@@ -27,6 +27,7 @@ impl ClusterRuntime {
         if let Some(handle) = of_caller {
             return Ok(Self { handle, own: None });
         }
+
         let threads = thread::available_parallelism().map_or(1, NonZero::get).min(MAX_THREADS);
         let built = Builder::new_multi_thread()
             .worker_threads(threads)
@@ -58,7 +59,8 @@ impl ClusterRuntime {
         if Handle::try_current().is_err() {
             return self.handle.block_on(work);
         }
-        // Tokio does not block a thread of a runtime.
+
+        // Tokio panics if `block_on` is called inside of a runtime, so use another thread.
         let joined = thread::scope(|scope| scope.spawn(|| self.handle.block_on(work)).join());
         joined.unwrap_or_else(|panic| resume_unwind(panic))
     }

@@ -1,4 +1,5 @@
-//! [`SecuredSetup`]: the certificates, users and ACLs of [`secured`](super::EmbeddedClusterBuilder::secured).
+//! [`SecuredSetup`]: the certificates, users and ACLs of
+//! [`secured`](super::EmbeddedClusterBuilder::secured).
 
 use std::io;
 use std::path::Path;
@@ -63,6 +64,7 @@ impl BrokerCertificate {
         hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
         hosts.sort_unstable();
         hosts.dedup();
+
         let failed =
             |error| BrokerError::InvalidConfig(format!("cannot secure the cluster: {error}"));
         let ca = CertificateAuthority::new().map_err(failed)?;
@@ -109,6 +111,7 @@ impl SecuredSetup {
         if !self.is_unsaved {
             return Ok(());
         }
+
         let json = serde_json::to_vec_pretty(self)
             .map_err(|error| BrokerError::io(SETUP_FILE)(error.into()))?;
         write(dir, SETUP_FILE, OpenMode::CreatePrivate, SecretBytes::new(json).expose())
@@ -120,6 +123,7 @@ impl SecuredSetup {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => SecretBytes::new(read.map_err(BrokerError::io(&path))?.into()),
         };
+
         serde_json::from_slice(json.expose()).map(Some).map_err(|error| {
             // Report only the line number, because the parser's message may quote a password.
             let reason = format!(
@@ -138,21 +142,17 @@ impl SecuredSetup {
                 return;
             }
             settings.set(&SettingResource::ClusterSecrets, SETUP_ID, Some(self.id.clone()));
+
             for user in [ADMIN, CLIENT] {
                 for hash in [Hash::Sha256, Hash::Sha512] {
-                    settings.set_credential(
-                        user,
-                        hash,
-                        Some(&ScramCredential::from_password(hash, self.password(user))),
-                    );
+                    let credential = ScramCredential::from_password(hash, self.password(user));
+                    settings.set_credential(user, hash, Some(&credential));
                 }
             }
+
             for (operation, resource_type) in CLIENT_RIGHTS {
-                settings.add_acl(&AclBinding::allow(
-                    format!("User:{CLIENT}"),
-                    operation,
-                    ResourcePattern::new(resource_type, "*"),
-                ));
+                let pattern = ResourcePattern::new(resource_type, "*");
+                settings.add_acl(&AclBinding::allow(format!("User:{CLIENT}"), operation, pattern));
             }
         });
         created.map_err(to_broker_error)
@@ -167,6 +167,7 @@ impl SecuredSetup {
         if let Some(listener) = config.listeners.first_mut() {
             "SASL_SSL".clone_into(&mut listener.name);
         }
+
         config.authorizer.enabled = true;
         config.set("ssl.keystore.key", self.tls.key.expose())?;
         config.set("ssl.keystore.certificate.chain", &self.tls.certificate)?;
@@ -186,11 +187,13 @@ impl SecuredSetup {
                 )));
             }
         }
+
         if !config.authorizer.enabled {
             let reason =
                 "authorizer.class.name is empty, but a secured cluster checks ACLs: leave it out";
             return Err(BrokerError::InvalidConfig(reason.to_owned()));
         }
+
         config.authorizer.super_users.push(format!("User:{ADMIN}"));
         Ok(())
     }
@@ -205,6 +208,7 @@ impl SecuredSetup {
         let jaas = Secret::new(
             [start, user, "\" password=\"", self.password(user).expose(), "\";"].concat(),
         );
+
         properties
             .set("security.protocol", "SASL_SSL")
             .set("sasl.mechanism", "SCRAM-SHA-256")
@@ -230,13 +234,11 @@ impl SecuredSetup {
                 parts.extend(separators.zip(value.lines()).flat_map(<[&str; 2]>::from));
                 parts.push("\n");
             }
-            write(
-                dir,
-                &format!("{user}.properties"),
-                OpenMode::CreatePrivate,
-                Secret::new(parts.concat()).as_ref(),
-            )?;
+
+            let content = Secret::new(parts.concat());
+            write(dir, &format!("{user}.properties"), OpenMode::CreatePrivate, content.as_ref())?;
         }
+
         write(dir, "ca.pem", OpenMode::CreateEmpty, self.ca_pem().as_bytes())
     }
 }

@@ -111,6 +111,7 @@ impl ServiceLogs {
         if self.has_topic(topic) {
             return Ok(());
         }
+
         let brokers = self.0.registry.cluster_state().registered_brokers().count();
         let replicas = brokers.clamp(1, 3).try_into().unwrap_or(1);
         self.0.create_topic_with(topic, 1, replicas, configs).await
@@ -203,6 +204,7 @@ impl EmbeddedCluster {
         let advertised_host =
             HostPort::parse(&first.bootstrap).map_or("localhost", |at| at.host).to_owned();
         let host_id = self.services.last().map_or(FIRST_HOST_ID, |service| service.host_id - 1);
+
         let failed =
             |source| BrokerError::Bind { listener: name.to_owned(), address: bind, source };
         let listener =
@@ -210,19 +212,23 @@ impl EmbeddedCluster {
         let local = listener.local_addr().map_err(failed)?;
         let address = HostPort { host: &advertised_host, port: local.port() }.to_string();
         let listener = ServiceListener { listener, address: local, advertised_host };
+
         let work = start(listener, ServiceLogs(self.view())).await;
-        let work = Arc::new(Mutex::new(Some(
-            work.map_err(|source| ClusterError::Service { name, source })?,
-        )));
+        let work = work.map_err(|source| ClusterError::Service { name, source })?;
+        let work = Arc::new(Mutex::new(Some(work)));
+
         let polled = Arc::clone(&work);
-        let task = tokio::spawn(poll_fn(move |context| {
-            polled.lock().as_mut().map_or(Poll::Ready(()), |work| work.as_mut().poll(context))
+        let task = tokio::spawn(poll_fn(move |context| match &mut *polled.lock() {
+            Some(work) => work.as_mut().poll(context),
+            None => Poll::Ready(()),
         }));
+
         self.services.push(RunningService { name, host_id, address, work, task });
         Ok(())
     }
 
-    /// Returns a second value for the same brokers. It owns nothing, and its journal is off.
+    /// Returns a second `EmbeddedCluster` for the same brokers. Dropping it does not end them, and
+    /// its journal is off.
     fn view(&self) -> Self {
         Self {
             services: Vec::new(),

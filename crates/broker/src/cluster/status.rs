@@ -70,7 +70,8 @@ impl EmbeddedCluster {
     pub fn status(&self) -> Vec<BrokerStatus> {
         let controller = self.registry.watch().borrow().controller.map(|controller| controller.id);
         let cluster = self.registry.cluster_state();
-        let leaders = || cluster.topics.values().flat_map(|topic| &topic.partitions);
+        let partitions = || cluster.topics.values().flat_map(|topic| &topic.partitions);
+
         let brokers = self.brokers.lock();
         let status = |(id, member): (&i32, &super::ClusterMember)| BrokerStatus {
             id: *id,
@@ -81,7 +82,7 @@ impl EmbeddedCluster {
                 Some(_) => BrokerState::Running,
             },
             is_controller: controller == Some(*id),
-            leader_count: leaders().filter(|partition| partition.leader == *id).count(),
+            leader_count: partitions().filter(|partition| partition.leader == *id).count(),
             has_failed_disk: brokers
                 .get(id)
                 .is_some_and(|broker| broker.context().replica_manager.is_offline()),
@@ -96,15 +97,12 @@ impl EmbeddedCluster {
     pub async fn metrics(&self) -> Metrics {
         let mut metrics = Metrics::default();
         for id in self.members.keys() {
-            let snapshot = self
-                .brokers
-                .lock()
-                .get(id)
-                .filter(|broker| !broker.context().gate.is_closed())
-                .map(crate::Broker::metrics);
-            if let Some(snapshot) = snapshot {
-                metrics.extend(self.runtime.run(snapshot).await);
-            }
+            // The lock must be released before the snapshot is awaited.
+            let snapshot = match self.brokers.lock().get(id) {
+                Some(broker) if !broker.context().gate.is_closed() => broker.metrics(),
+                _ => continue,
+            };
+            metrics.extend(self.runtime.run(snapshot).await);
         }
         metrics
     }

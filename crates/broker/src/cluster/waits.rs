@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::groups::{GroupStatus, RETRY_INTERVAL};
+use super::groups::{GroupOffset, GroupStatus, RETRY_INTERVAL};
 use super::records::StoredRecord;
 use super::{ClusterError, EmbeddedCluster, MAX_NAMED_PARTITIONS, WAIT_TIMEOUT};
 use crate::tasks::{BoxFuture, MAX_TIMEOUT};
@@ -13,6 +13,13 @@ use crate::tasks::{BoxFuture, MAX_TIMEOUT};
 /// The first look at the cluster has at least this time, so that a short timeout still tells what
 /// is there.
 const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The result of one look at the cluster.
+enum Progress<T> {
+    Done(T),
+    /// Describes the current state, for the error after a timeout.
+    Waiting(String),
+}
 
 /// See [`EmbeddedCluster::wait_for_records`].
 #[derive(Debug)]
@@ -59,42 +66,45 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Calls `look` until it returns the awaited value. Until then, `look` returns a description of
-    /// the current state for the timeout's error.
+    /// Calls `look` until it returns the awaited value, or until the timeout.
     async fn poll<'a, T>(
         &self,
         what: String,
         timeout: Duration,
-        look: impl Fn() -> BoxFuture<'a, Result<Result<T, String>, ClusterError>>,
+        look: impl Fn() -> BoxFuture<'a, Result<Progress<T>, ClusterError>>,
     ) -> Result<T, ClusterError> {
         let polling = async {
             let started_at = Instant::now();
             let until = started_at + timeout.min(MAX_TIMEOUT);
             let mut instead = "a leader or the coordinator is missing".to_owned();
+
             loop {
                 let looked_at = Instant::now();
                 match timeout_at(until.max(started_at + FIRST_LOOK_TIMEOUT), look()).await {
-                    Ok(Ok(Ok(value))) => return Ok(value),
-                    Ok(Ok(Err(found))) => instead = found,
+                    Ok(Ok(Progress::Done(value))) => return Ok(value),
+                    Ok(Ok(Progress::Waiting(found))) => instead = found,
                     Ok(Err(ClusterError::UnknownTopic(_))) => {
                         "the topic does not exist".clone_into(&mut instead);
                     }
                     Ok(Err(ClusterError::TimedOut { what, .. })) => {
-                        instead = format!("missing: {what}")
+                        instead = format!("missing: {what}");
                     }
                     Ok(Err(error)) => return Err(error),
                     Err(_) => {}
                 }
+
                 if Instant::now() >= until {
                     return Err(ClusterError::TimedOut {
                         what: format!("{what}: {instead}"),
                         waited: timeout,
                     });
                 }
+
                 // Reading a large topic must leave the CPU to the code under test.
                 sleep(RETRY_INTERVAL.max(looked_at.elapsed() * 2).min(FIRST_LOOK_TIMEOUT)).await;
             }
         };
+
         self.runtime.run(polling).await
     }
 }
@@ -106,17 +116,17 @@ impl RecordsWait<'_> {
         self
     }
 
-    async fn look(&self) -> Result<Result<Vec<StoredRecord>, String>, ClusterError> {
+    async fn look(&self) -> Result<Progress<Vec<StoredRecord>>, ClusterError> {
         let records = self.cluster.committed_records(&self.topic).await?;
         if records.len() >= self.count {
-            return Ok(Ok(records));
+            return Ok(Progress::Done(records));
         }
-        let mut found = format!("it has {}", records.len());
 
+        let mut found = format!("it has {}", records.len());
         if self.cluster.has_uncommitted_records(&self.topic) {
             found += ", and more in open or aborted transactions";
         }
-        Ok(Err(found))
+        Ok(Progress::Waiting(found))
     }
 }
 
@@ -152,31 +162,38 @@ impl GroupWait<'_> {
         self
     }
 
-    async fn look(&self) -> Result<Result<GroupStatus, String>, ClusterError> {
+    async fn look(&self) -> Result<Progress<GroupStatus>, ClusterError> {
         let group = self.cluster.group(&self.group).await?;
+
         let is_stable = group.state == "Stable";
         let has_members = match self.members {
             Some(count) => group.members.len() == count && (is_stable || group.state == "Empty"),
             None => is_stable || self.is_caught_up,
         };
         if has_members && (!self.is_caught_up || group.is_caught_up()) {
-            return Ok(Ok(group));
+            return Ok(Progress::Done(group));
         }
+
         if group.state == "Dead" {
-            return Ok(Err("the group does not exist".to_owned()));
+            return Ok(Progress::Waiting("the group does not exist".to_owned()));
         }
+
         let members: Vec<&str> =
             group.members.iter().map(|member| member.client_id.as_str()).collect();
         let mut found = vec![format!("it is {} with the members {members:?}", group.state)];
-        let behind =
-            group.offsets.iter().filter(|offset| self.is_caught_up && !offset.is_caught_up);
-        found.extend(behind.take(MAX_NAMED_PARTITIONS).map(|offset| {
-            let committed = offset
-                .committed
-                .map_or_else(|| "no commit".to_owned(), |at| format!("committed {at}"));
-            format!("{}-{}: {committed}, end {}", offset.topic, offset.partition, offset.end)
-        }));
-        Ok(Err(found.join("; ")))
+        if self.is_caught_up {
+            let behind = group.offsets.iter().filter(|offset| !offset.is_caught_up);
+            for offset in behind.take(MAX_NAMED_PARTITIONS) {
+                let committed = match offset.committed {
+                    Some(at) => format!("committed {at}"),
+                    None => "no commit".to_owned(),
+                };
+                let GroupOffset { topic, partition, end, .. } = offset;
+                found.push(format!("{topic}-{partition}: {committed}, end {end}"));
+            }
+        }
+
+        Ok(Progress::Waiting(found.join("; ")))
     }
 }
 
@@ -192,11 +209,8 @@ impl<'a> IntoFuture for GroupWait<'a> {
                 (None, true) => "to catch up".to_owned(),
                 (None, false) => "to be stable".to_owned(),
             };
-            self.cluster
-                .poll(format!("group {} {goal}", self.group), self.timeout, || {
-                    Box::pin(self.look())
-                })
-                .await
+            let what = format!("group {} {goal}", self.group);
+            self.cluster.poll(what, self.timeout, || Box::pin(self.look())).await
         })
     }
 }

@@ -97,7 +97,7 @@ async fn elections_70_shortened_log_erases_nothing() {
 async fn replication_73_missing_segment_is_fetched_again() {
     let without = |base_offset| {
         assert_survives_after_a_stop("1", move |dir| {
-            fs::remove_file(segment(dir, 1, base_offset)).unwrap()
+            fs::remove_file(segment(dir, 1, base_offset)).unwrap();
         })
     };
     tokio::join!(without(0), without(3));

@@ -224,7 +224,7 @@ async fn is_handled_on_the_runtime(
     let handled_on = Arc::new(Mutex::new(None));
     let seen = handled_on.clone();
     let inspect = InterceptAction::change::<MetadataRequest>(move |_| {
-        *seen.lock() = Some(thread::current().id())
+        *seen.lock() = Some(thread::current().id());
     });
     let _intercept = cluster.intercept(Intercept::on(ApiKey::Metadata), inspect).unwrap();
     let mut client = connect(address(cluster, 1)).await;
