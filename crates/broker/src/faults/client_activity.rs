@@ -84,10 +84,14 @@ impl ClientTable {
     pub(crate) fn connect(&self, client_id: &str, library: &str) -> Arc<ClientActivity> {
         let shorten = |name: &str| name.chars().take(MAX_NAME_CHARS).collect::<String>();
         let key = (shorten(client_id), shorten(library));
+
         let mut clients = self.clients.lock();
-        if let Some(client) = clients.get(&key).filter(|client| is_connected(client)) {
+        if let Some(client) = clients.get(&key)
+            && is_connected(client)
+        {
             return Arc::clone(client);
         }
+
         if clients.len() >= MAX_CLIENTS {
             clients.retain(|_, client| is_connected(client));
         }
@@ -118,6 +122,7 @@ impl ClientTable {
         self.is_measuring.store(true, Ordering::Relaxed);
         let mut clients = self.clients.lock();
         clients.retain(|_, client| is_connected(client));
+
         let statuses = clients.iter().map(|((client_id, library), client)| {
             let appends = client.0.lock();
             let partitions = appends.topics.values().flat_map(BTreeMap::values);
@@ -150,21 +155,20 @@ impl ClientActivity {
         let appends = &mut *self.0.lock();
         appends.records += records;
         appends.total.get_or_insert(Silence::new(now)).end(now);
+
         if let Some(silence) =
             appends.topics.get_mut(topic).and_then(|topic| topic.get_mut(&partition))
         {
             silence.end(now);
         } else if appends.partition_count < MAX_PARTITIONS {
             appends.partition_count += 1;
-            appends
-                .topics
-                .entry(topic.to_owned())
-                .or_default()
-                .insert(partition, Silence::new(now));
+            let partitions = appends.topics.entry(topic.to_owned()).or_default();
+            partitions.insert(partition, Silence::new(now));
         }
     }
 }
 
+/// The table holds one reference, and each open connection holds another.
 fn is_connected(client: &Arc<ClientActivity>) -> bool {
     Arc::strong_count(client) > 1
 }

@@ -1,4 +1,5 @@
-//! [`Intercept`]: changes how an [`EmbeddedCluster`](crate::EmbeddedCluster) handles selected requests.
+//! [`Intercept`]: changes how an [`EmbeddedCluster`](crate::EmbeddedCluster) handles selected
+//! requests.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -272,6 +273,7 @@ impl InterceptAction {
                 .map_err(to_string_error)?;
             let mut response =
                 R::Response::decode(&mut decoder, call.version).map_err(to_string_error)?;
+
             change(&mut response);
             encode_response(R::API_KEY, call.version, call.correlation_id, &response)
                 .map_err(to_string_error)
@@ -303,8 +305,15 @@ pub(crate) enum InvalidIntercept {
 #[derive(Debug, Default)]
 pub(crate) struct Intercepts {
     pub(crate) partitions: MockedPartitions,
+    /// Whether there is an intercept, so that a request needs no lock if there is none.
     any: AtomicBool,
-    state: Mutex<(FaultId, BTreeMap<FaultId, ActiveIntercept>)>,
+    state: Mutex<InterceptsState>,
+}
+
+#[derive(Debug, Default)]
+struct InterceptsState {
+    last_id: FaultId,
+    entries: BTreeMap<FaultId, ActiveIntercept>,
 }
 
 #[derive(Debug)]
@@ -321,16 +330,20 @@ struct ActiveIntercept {
 }
 
 impl ActiveIntercept {
-    /// Whether the intercept applies to a request.
+    /// Whether the intercept applies to a request. If so, it counts as a hit.
     fn take(&mut self, request: &SelectedRequest<'_>) -> bool {
         if !self.intercept.matches(request) {
             return false;
         }
+
+        // A request is hit when it raises the whole number of hits that are due. With 0.25, that is
+        // the fourth request, the eighth, and so on.
         let due = |matched: u32| (f64::from(matched) * self.intercept.fraction).floor();
         self.matched = self.matched.checked_add(1).unwrap_or(1);
         if due(self.matched) <= due(self.matched - 1) {
             return false;
         }
+
         self.intercept.times = self.intercept.times.map(|times| times - 1);
         self.hits.fetch_add(1, Ordering::Relaxed);
         true
@@ -357,8 +370,9 @@ impl Intercepts {
         intercept: Intercept,
         action: InterceptAction,
     ) -> Result<(FaultId, Arc<AtomicU64>), InvalidIntercept> {
-        if let Some((other, api)) =
-            action.api().zip(intercept.api).filter(|(other, api)| other != api)
+        if let Some(other) = action.api()
+            && let Some(api) = intercept.api
+            && other != api
         {
             return Err(InvalidIntercept::OtherApi { action: other.name(), api: api.name() });
         }
@@ -368,27 +382,27 @@ impl Intercepts {
         if !(intercept.fraction > 0.0 && intercept.fraction <= 1.0) {
             return Err(InvalidIntercept::Fraction(intercept.fraction));
         }
+
         let what = match (intercept.api, &intercept.client_id) {
             (Some(api), _) => format!("intercepts {}: {:?}", api.name(), action.0),
             (None, id) => format!("cuts the client {}", id.as_deref().unwrap_or_default()),
         };
         let hits = Arc::<AtomicU64>::default();
         let ended = watch::Sender::new(());
-        let (last, entries) = &mut *self.state.lock();
-        *last += 1;
-        entries.insert(
-            *last,
-            ActiveIntercept {
-                intercept,
-                what,
-                action: action.0,
-                ended,
-                matched: 0,
-                hits: Arc::clone(&hits),
-            },
-        );
+        let entry = ActiveIntercept {
+            intercept,
+            what,
+            action: action.0,
+            ended,
+            matched: 0,
+            hits: Arc::clone(&hits),
+        };
+
+        let InterceptsState { last_id, entries } = &mut *self.state.lock();
+        *last_id += 1;
+        entries.insert(*last_id, entry);
         self.any.store(true, Ordering::Release);
-        Ok((*last, hits))
+        Ok((*last_id, hits))
     }
 
     pub(crate) fn end(&self, id: FaultId) {
@@ -401,26 +415,32 @@ impl Intercepts {
     }
 
     pub(crate) fn describe(&self, broker: i32) -> Vec<String> {
-        let (_, entries) = &*self.state.lock();
-        let mine =
-            entries.values().filter(|entry| entry.intercept.broker.is_none_or(|id| id == broker));
-        let words =
-            |ActiveIntercept { what, intercept, .. }: &ActiveIntercept| match intercept.times {
-                None => Some(what.clone()),
+        let state = self.state.lock();
+        let mut descriptions = Vec::new();
+
+        for ActiveIntercept { what, intercept, .. } in state.entries.values() {
+            if intercept.broker.is_some_and(|id| id != broker) {
+                continue;
+            }
+
+            match intercept.times {
+                None => descriptions.push(what.clone()),
                 // The intercept has used up its number of matches.
-                Some(0) => None,
-                Some(left) => Some(format!("{what} ({left} more)")),
-            };
-        mine.filter_map(words).collect()
+                Some(0) => {}
+                Some(left) => descriptions.push(format!("{what} ({left} more)")),
+            }
+        }
+
+        descriptions
     }
 
     #[cfg(test)]
     pub(crate) fn all_used_up(&self) -> bool {
-        self.state.lock().1.values().all(|entry| entry.intercept.times == Some(0))
+        self.state.lock().entries.values().all(|entry| entry.intercept.times == Some(0))
     }
 
     fn retain(&self, keep: impl Fn(FaultId, &Intercept) -> bool) {
-        let (_, entries) = &mut *self.state.lock();
+        let entries = &mut self.state.lock().entries;
         entries.retain(|id, entry| keep(*id, &entry.intercept));
         self.any.store(!entries.is_empty(), Ordering::Release);
     }
@@ -430,7 +450,8 @@ impl Intercepts {
         if !self.any.load(Ordering::Acquire) {
             return None;
         }
-        let (_, entries) = &mut *self.state.lock();
+
+        let entries = &mut self.state.lock().entries;
         let entry = entries.values_mut().find_map(|entry| entry.take(request).then_some(entry))?;
         Some(Intercepted { action: entry.action.clone(), ended: entry.ended.subscribe() })
     }
@@ -456,16 +477,13 @@ impl InterceptedCall {
         body: &mut Decoder,
         respond: impl Fn(&R) -> R::Response,
     ) -> Result<Option<Frame>, String> {
-        match &R::decode(body, self.version) {
-            Err(error) => Err(error.to_string()),
-            Ok(request) if expects_no_response(request) => Ok(None),
-            Ok(request) => to_response(encode_response(
-                R::API_KEY,
-                self.version,
-                self.correlation_id,
-                &respond(request),
-            )),
+        let request = R::decode(body, self.version).map_err(to_string_error)?;
+        if expects_no_response(&request) {
+            return Ok(None);
         }
+
+        let response = respond(&request);
+        to_response(encode_response(R::API_KEY, self.version, self.correlation_id, &response))
     }
 }
 
@@ -504,10 +522,8 @@ pub(crate) struct MockedPartitions(OnceLock<Mutex<BTreeMap<(String, i32), Mocked
 
 impl MockedPartitions {
     pub(crate) fn get(&self, topic: &str, partition: i32) -> MockedPartition {
-        self.0
-            .get()
-            .and_then(|all| all.lock().get(&(topic.to_owned(), partition)).copied())
-            .unwrap_or_default()
+        let Some(all) = self.0.get() else { return MockedPartition::default() };
+        all.lock().get(&(topic.to_owned(), partition)).copied().unwrap_or_default()
     }
 
     pub(crate) fn change(
@@ -516,12 +532,7 @@ impl MockedPartitions {
         partition: i32,
         change: impl FnOnce(&mut MockedPartition),
     ) {
-        change(
-            self.0
-                .get_or_init(Mutex::default)
-                .lock()
-                .entry((topic.to_owned(), partition))
-                .or_default(),
-        );
+        let mut all = self.0.get_or_init(Mutex::default).lock();
+        change(all.entry((topic.to_owned(), partition)).or_default());
     }
 }

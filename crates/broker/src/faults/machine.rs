@@ -27,26 +27,32 @@ pub(crate) enum MachineFault {
 pub(crate) struct BrokerMachine {
     pub(crate) disk: DiskFaults,
     pub(crate) clock: Clock,
-    faults: Mutex<(FaultId, BTreeMap<FaultId, MachineFault>)>,
+    state: Mutex<MachineState>,
+}
+
+#[derive(Debug, Default)]
+struct MachineState {
+    last_id: FaultId,
+    faults: BTreeMap<FaultId, MachineFault>,
 }
 
 impl BrokerMachine {
     pub(crate) fn begin(&self, fault: MachineFault) -> FaultId {
-        let (last, faults) = &mut *self.faults.lock();
-        *last += 1;
-        faults.insert(*last, fault);
+        let MachineState { last_id, faults } = &mut *self.state.lock();
+        *last_id += 1;
+        faults.insert(*last_id, fault);
         self.apply(faults);
-        *last
+        *last_id
     }
 
     pub(crate) fn end(&self, id: FaultId) {
-        let (_, faults) = &mut *self.faults.lock();
+        let faults = &mut self.state.lock().faults;
         faults.remove(&id);
         self.apply(faults);
     }
 
     pub(crate) fn heal(&self) {
-        let (_, faults) = &mut *self.faults.lock();
+        let faults = &mut self.state.lock().faults;
         faults.clear();
         self.apply(faults);
     }
@@ -58,14 +64,16 @@ impl BrokerMachine {
             MachineFault::SlowDisk(by) => format!("disk slow by {by:?}"),
             MachineFault::ClockSkew(ms) => format!("clock wrong by {ms} ms"),
         };
-        self.faults.lock().1.values().map(describe).collect()
+        self.state.lock().faults.values().map(describe).collect()
     }
 
+    /// Gives the disk and the clock the combined effect of all faults.
     fn apply(&self, faults: &BTreeMap<FaultId, MachineFault>) {
         let faults = || faults.values();
         self.disk.set_full(faults().any(|fault| matches!(fault, MachineFault::DiskFull)));
         self.disk
             .set_failing_syncs(faults().any(|fault| matches!(fault, MachineFault::FsyncFails)));
+
         let mut slow = Duration::ZERO;
         let mut skew = 0_i64;
         for fault in faults() {
@@ -75,6 +83,7 @@ impl BrokerMachine {
                 MachineFault::DiskFull | MachineFault::FsyncFails => {}
             }
         }
+
         self.disk.set_delay(slow);
         self.clock.set_skew(skew);
     }

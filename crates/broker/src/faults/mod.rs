@@ -17,7 +17,7 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::{fmt, io};
 
 use tokio::net::TcpStream;
@@ -114,20 +114,17 @@ impl Host {
 
     /// Waits until the broker is not in a black hole.
     pub(crate) async fn wait_until_reachable(&self) {
-        self.wait_until_connected(
-            Link::Accepted { at: self.broker, is_for_clients: false },
-            Direction::In,
-        )
-        .await;
+        let link = Link::Accepted { at: self.broker, is_for_clients: false };
+        self.wait_until_connected(link, Direction::In).await;
     }
 
     async fn wait_until_connected(&self, link: Link, direction: Direction) {
         let mut link_state =
             LinkState::new(self.network.clone(), self.network.new_link(), link, direction);
-        poll_fn(
-            |context| if link_state.is_cut_off(context) { Poll::Pending } else { Poll::Ready(()) },
-        )
-        .await;
+        let poll = |context: &mut Context<'_>| {
+            if link_state.is_cut_off(context) { Poll::Pending } else { Poll::Ready(()) }
+        };
+        poll_fn(poll).await;
     }
 }
 

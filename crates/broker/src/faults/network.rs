@@ -1,4 +1,5 @@
-//! [`FaultyNetwork`]: the network of a cluster with its faults, between the brokers and to their clients.
+//! [`FaultyNetwork`]: the network of a cluster with its faults, between the brokers and to their
+//! clients.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -118,8 +119,9 @@ impl FaultyNetwork {
 
     /// Ends all faults of one broker, or of all.
     pub(crate) fn heal(&self, broker: Option<i32>) {
-        self.change(|state| {
-            state.faults.retain(|_, fault| broker.is_some_and(|id| !fault.concerns(id)))
+        self.change(|state| match broker {
+            Some(id) => state.faults.retain(|_, fault| !fault.concerns(id)),
+            None => state.faults.clear(),
         });
     }
 
@@ -151,10 +153,12 @@ impl FaultyNetwork {
         let mut state = self.state.lock();
         let response = change(&mut state);
         self.version.fetch_add(1, Ordering::Release);
+
         let NetworkState { faults, unclosed, unclosed_listeners, listeners, .. } = &mut *state;
         let is_cut = |link, direction| faults.values().any(|fault| fault.cuts(link, direction));
         let is_silent = |link| is_cut(link, Direction::In) || is_cut(link, Direction::Out);
         unclosed.retain(|(link, _)| is_silent(*link));
+
         // First close the listeners of dead brokers, so that they do not accept connections again
         // for a moment.
         unclosed_listeners.retain(|listener| is_silent(listener.link()));
@@ -165,6 +169,7 @@ impl FaultyNetwork {
             }
             None => false,
         });
+
         let waiting = std::mem::take(&mut state.waiting);
         drop(state);
         waiting.into_values().for_each(Waker::wake);
@@ -194,11 +199,12 @@ impl FaultyNetwork {
     /// `seen`.
     pub(super) fn wait(&self, seen: u64, key: (LinkId, Direction), waker: &Waker) -> bool {
         let mut state = self.state.lock();
-        let has_changed = self.version.load(Ordering::Acquire) != seen;
-        if !has_changed {
-            state.waiting.insert(key, waker.clone());
+        if self.version.load(Ordering::Acquire) != seen {
+            return false;
         }
-        !has_changed
+
+        state.waiting.insert(key, waker.clone());
+        true
     }
 
     pub(super) fn forget(&self, id: LinkId) {
@@ -349,6 +355,7 @@ impl ListenerSocket {
         socket.bind(&address.into())?;
         // Windows takes the backlog only from the first `listen`.
         socket.listen(BACKLOG)?;
+
         let socket = TcpListener::from_std(socket.into())?;
         Ok(Self { name: name.to_owned(), link, socket, fillers: Mutex::default() })
     }
@@ -382,11 +389,16 @@ impl ListenerSocket {
         if !os::FULL_BACKLOG_IS_SILENT || is_blocked == fillers.is_some() {
             return;
         }
+
         let socket = SockRef::from(&self.socket);
         let backlog = if is_blocked { BLOCKED_BACKLOG } else { BACKLOG };
         if let Err(error) = socket.listen(backlog) {
-            tracing::warn!(%error, "cannot block new connections: they will be accepted, but stay silent");
+            tracing::warn!(
+                %error,
+                "cannot block new connections: they will be accepted, but stay silent"
+            );
         }
+
         *fillers = is_blocked.then(|| (0..FILLERS).filter_map(|_| self.filler().ok()).collect());
     }
 

@@ -88,23 +88,18 @@ impl LinkState {
     /// The number of bytes that can be transferred now. Pending while the line is busy.
     fn poll_allowance(&mut self, context: &mut Context<'_>) -> Poll<usize> {
         loop {
-            let Some(allowance) =
-                self.current_effect().throttles.iter().map(|throttle| throttle.chunk_size()).min()
-            else {
+            let throttles = self.current_effect().throttles.iter();
+            let Some(allowance) = throttles.map(|throttle| throttle.chunk_size()).min() else {
                 return Poll::Ready(usize::MAX);
             };
-            let direction = self.direction;
-            let free_at = self
-                .effect
-                .throttles
-                .iter()
-                .filter_map(|throttle| throttle.free_at(direction))
-                .max();
+
+            let throttles = self.effect.throttles.iter();
+            let free_at = throttles.filter_map(|throttle| throttle.free_at(self.direction)).max();
             match free_at.filter(|at| *at > Instant::now()) {
                 None => return Poll::Ready(allowance),
                 // Check the line again when the timer ends: another connection may have used it.
                 Some(at) if self.wake_on_change(context) => {
-                    ready!(self.timer.poll_until(at, context))
+                    ready!(self.timer.poll_until(at, context));
                 }
                 Some(_) => {}
             }
@@ -121,18 +116,23 @@ impl LinkState {
         if self.is_cut_off(context) {
             return Poll::Pending;
         }
+
         // A peer that gave up during a fault has closed its socket. The first write would still
         // succeed, and count as delivered.
-        if std::mem::replace(&mut self.written_version, self.version) != self.version
+        let have_faults_changed =
+            std::mem::replace(&mut self.written_version, self.version) != self.version;
+        if have_faults_changed
             && let Poll::Ready(Ok(ready)) = pin!(socket.ready(Interest::READABLE)).poll(context)
             && ready.is_read_closed()
         {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
+
         let socket = Pin::new(socket);
         if self.effect.has_no_effect() {
             return socket.poll_write_vectored(context, slices);
         }
+
         let allowance = ready!(self.poll_allowance(context));
         let Some(first) = slices.iter().find(|slice| !slice.is_empty()) else {
             return Poll::Ready(Ok(0));
@@ -235,12 +235,19 @@ impl CutProbe {
     }
 }
 
+#[derive(Debug)]
+struct HeldChunk {
+    arrived_at: Instant,
+    /// Empty for the end of the stream.
+    bytes: Bytes,
+}
+
 /// Data that was received, but is not visible to the reader yet.
 #[derive(Debug)]
 struct Inbound {
     link_state: LinkState,
-    /// The data with its arrival time. An empty element is the end of the stream.
-    held: VecDeque<(Instant, Bytes)>,
+    held: VecDeque<HeldChunk>,
+    /// The total size of `held`.
     bytes: usize,
     due: Timer,
 }
@@ -252,11 +259,13 @@ impl Inbound {
 
     fn hold(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len();
-        self.held.push_back((Instant::now(), Bytes::copy_from_slice(bytes)));
+        let chunk = HeldChunk { arrived_at: Instant::now(), bytes: Bytes::copy_from_slice(bytes) };
+        self.held.push_back(chunk);
     }
 
     fn has_room(&self) -> bool {
-        self.bytes < MAX_IN_TRANSIT && self.held.back().is_none_or(|(_, bytes)| !bytes.is_empty())
+        let has_ended = self.held.back().is_some_and(|chunk| chunk.bytes.is_empty());
+        self.bytes < MAX_IN_TRANSIT && !has_ended
     }
 
     /// Reads the available data from the socket, as fast as the line allows.
@@ -270,12 +279,14 @@ impl Inbound {
             let Poll::Ready(allowance) = self.link_state.poll_allowance(context) else {
                 return Ok(());
             };
+
             let allowance = allowance.min(READ_BYTES);
             let mut buf = ReadBuf::new(&mut space[..allowance]);
             match Pin::new(&mut *socket).poll_read(context, &mut buf) {
                 Poll::Ready(read) => read?,
                 Poll::Pending => return Ok(()),
             }
+
             self.link_state.charge_throttles(buf.filled().len());
             self.hold(buf.filled());
         }
@@ -294,13 +305,16 @@ impl Inbound {
             if self.has_no_effect() {
                 return Poll::Ready(Ok(()));
             }
+
             // A fault has started meanwhile, and this data may be from after its start.
             self.hold(&buf.filled()[before..]);
             buf.set_filled(before);
         }
+
         if self.link_state.is_cut_off(context) {
             return Poll::Pending;
         }
+
         self.receive(socket, context)?;
         self.poll_held(context, buf).map(Ok)
     }
@@ -308,25 +322,29 @@ impl Inbound {
     /// Returns data whose delay is over.
     fn poll_held(&mut self, context: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<()> {
         loop {
-            let Some((arrived, _)) = self.held.front() else { return Poll::Pending };
-            let due = *arrived + self.link_state.current_effect().delay;
+            let Some(chunk) = self.held.front() else { return Poll::Pending };
+            let due = chunk.arrived_at + self.link_state.current_effect().delay;
             if due <= Instant::now() {
                 break;
             }
+
             if self.link_state.wake_on_change(context) {
                 ready!(self.due.poll_until(due, context));
             }
         }
-        if let Some((_, bytes)) = self.held.front_mut() {
+
+        if let Some(HeldChunk { bytes, .. }) = self.held.front_mut() {
             let count = bytes.len().min(buf.remaining());
             buf.put_slice(&bytes[..count]);
             bytes.advance(count);
             self.bytes -= count;
+
             // Keep the empty element for the end of the stream.
             if bytes.is_empty() && count > 0 {
                 self.held.pop_front();
             }
         }
+
         Poll::Ready(())
     }
 }
@@ -460,6 +478,7 @@ impl FaultyListener {
             None => Arc::new(ListenerSocket::bind(name, link, address)?),
         };
         host.network.add_listener(&socket);
+
         let link_state =
             LinkState::new(host.network.clone(), host.network.new_link(), link, Direction::In);
         Ok(Self { host: host.clone(), socket, link_state })

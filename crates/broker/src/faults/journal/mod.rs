@@ -39,19 +39,49 @@ pub(crate) type FaultNumber = u64;
 /// The journal of a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
-    /// With the time of day.
-    started: OnceLock<(Instant, i64)>,
+    started: OnceLock<JournalStart>,
     state: Mutex<JournalState>,
+}
+
+#[derive(Debug)]
+struct JournalStart {
+    at: Instant,
+    at_unix_ms: i64,
+}
+
+#[derive(Debug)]
+struct EventEntry {
+    event: JournalEvent,
+    /// For an append whose client expects a response.
+    receipt: Option<Arc<AcknowledgementStatus>>,
+}
+
+#[derive(Debug)]
+struct ClientEntry {
+    client: SeenClient,
+    connections: Vec<Arc<ConnectionTrace>>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MemberKey {
+    group: String,
+    member_id: String,
+}
+
+#[derive(Debug)]
+struct MemberEntry {
+    member: SeenMember,
+    /// The connection of its last request.
+    connection: Arc<ConnectionTrace>,
 }
 
 #[derive(Debug, Default)]
 struct JournalState {
     dropped: u64,
-    events: VecDeque<(JournalEvent, Option<Arc<AcknowledgementStatus>>)>,
+    events: VecDeque<EventEntry>,
     leaders: Vec<SeenLeader>,
-    clients: Vec<(SeenClient, Vec<Arc<ConnectionTrace>>)>,
-    /// By group and member id, with the connection of the last request.
-    members: BTreeMap<(String, String), (SeenMember, Arc<ConnectionTrace>)>,
+    clients: Vec<ClientEntry>,
+    members: BTreeMap<MemberKey, MemberEntry>,
     work: BTreeMap<(ClientIndex, ClientRole, JournalPartition), Work>,
     commits: BTreeMap<CoordinatorKey, LastCommit>,
     requests: RequestCounts,
@@ -66,7 +96,8 @@ struct JournalState {
 impl Journal {
     /// Returns false if it was on already.
     pub(crate) fn start(&self) -> bool {
-        self.started.set((Instant::now(), Clock::default().now_ms())).is_ok()
+        let start = JournalStart { at: Instant::now(), at_unix_ms: Clock::default().now_ms() };
+        self.started.set(start).is_ok()
     }
 
     pub(crate) fn is_on(&self) -> bool {
@@ -74,17 +105,17 @@ impl Journal {
     }
 
     pub(crate) fn now(&self) -> Millis {
-        self.started.get().map_or(0, |(at, _)| to_millis(at.elapsed()))
+        self.started.get().map_or(0, |start| to_millis(start.at.elapsed()))
     }
 
     /// Records a fault, and writes it to the log.
     pub(crate) fn begin_fault(&self, what: String, scope: FaultScope) -> FaultNumber {
         tracing::info!("a fault begins: {what}");
+
         let state = &mut *self.state.lock();
         state.last_fault += 1;
-        state
-            .active_faults
-            .insert(state.last_fault, SeenFault { what, scope, from: self.now(), to: None });
+        let fault = SeenFault { what, scope, from: self.now(), to: None };
+        state.active_faults.insert(state.last_fault, fault);
         state.last_fault
     }
 
@@ -97,10 +128,12 @@ impl Journal {
         {
             ended.push(SeenFault { to: Some(self.now()), ..fault });
         }
+
         if self.is_on() && state.has_room(|state| state.ended_faults.len()) {
             state.ended_faults.extend(ended.iter().cloned());
         }
         drop(state);
+
         for fault in ended {
             tracing::info!("a fault ends: {}", fault.what);
         }
@@ -122,15 +155,8 @@ impl Journal {
     pub(crate) fn record_own_append(&self, broker: i32, append: SeenAppend) {
         if self.is_on() {
             let mut state = self.state.lock();
-            state.push(
-                JournalEvent {
-                    at: self.now(),
-                    client: None,
-                    broker,
-                    action: ClientAction::Append(append),
-                },
-                None,
-            );
+            let action = ClientAction::Append(append);
+            state.push(JournalEvent { at: self.now(), client: None, broker, action }, None);
         }
     }
 
@@ -151,9 +177,10 @@ impl Journal {
     /// The members of matching clients were ended on purpose, and need not leave.
     pub(crate) fn excuse_members(&self, matches: impl Fn(&ClientName) -> bool) {
         let JournalState { members, clients, .. } = &mut *self.state.lock();
-        for (member, _) in members.values_mut() {
-            member.must_leave &=
-                !clients.get(member.client.0).is_some_and(|(client, _)| matches(&client.name));
+        for MemberEntry { member, .. } in members.values_mut() {
+            if clients.get(member.client.0).is_some_and(|entry| matches(&entry.client.name)) {
+                member.must_leave = false;
+            }
         }
     }
 
@@ -169,8 +196,12 @@ impl Journal {
         connection: &Arc<ConnectionTrace>,
         name: impl FnOnce() -> ClientName,
     ) -> Option<JournalRecorder> {
-        self.started.get()?;
+        if !self.is_on() {
+            return None;
+        }
+
         let client = (*connection.client.get_or_init(|| self.connect(name(), connection)))?;
+
         Some(JournalRecorder {
             journal: Arc::clone(self),
             connection: Arc::clone(connection),
@@ -179,6 +210,8 @@ impl Journal {
         })
     }
 
+    /// Adds a connection to its client, which may be new. Returns `None` if the list of clients is
+    /// full.
     fn connect(
         &self,
         mut name: ClientName,
@@ -187,22 +220,24 @@ impl Journal {
         name.id = shorten(&name.id);
         let now = self.now();
         let state = &mut *self.state.lock();
+
         // Some libraries send their name only on their first connection.
         let is_same =
             |known: &ClientName| *known == name || (known.id == name.id && name.library.is_empty());
-        let index = state.clients.iter().position(|(client, _)| is_same(&client.name));
-        if index.is_none() {
-            if state.clients.len() >= MAX_CLIENTS {
+        let index = match state.clients.iter().position(|entry| is_same(&entry.client.name)) {
+            Some(index) => index,
+            None if state.clients.len() >= MAX_CLIENTS => {
                 state.dropped += 1;
                 return None;
             }
-            state.clients.push((
-                SeenClient { name, first_request_at: now, ..Default::default() },
-                Vec::new(),
-            ));
-        }
-        let index = index.unwrap_or(state.clients.len() - 1);
-        let (_, connections) = state.clients.get_mut(index)?;
+            None => {
+                let client = SeenClient { name, first_request_at: now, ..Default::default() };
+                state.clients.push(ClientEntry { client, connections: Vec::new() });
+                state.clients.len() - 1
+            }
+        };
+
+        let connections = &mut state.clients.get_mut(index)?.connections;
         connections.retain(|connection| connection.end.get().is_none());
         connections.push(Arc::clone(connection));
         Some(ClientIndex(index))
@@ -225,28 +260,31 @@ impl Journal {
     pub(crate) fn has_seen_group(&self, group: &str) -> bool {
         let state = self.state.lock();
         let group = shorten(group);
-        state.members.keys().any(|(of_member, _)| *of_member == group)
+        state.members.keys().any(|key| key.group == group)
             || state.commits.contains_key(&CoordinatorKey::Group(group.into()))
     }
 
     /// `None` if the journal is off.
     pub(crate) fn copy(&self) -> Option<JournalCopy> {
-        let (_, started_at_unix_ms) = *self.started.get()?;
+        let started_at_unix_ms = self.started.get()?.at_unix_ms;
         let state = self.state.lock();
-        let events = state.events.iter().map(|(event, receipt)| {
+
+        let events = state.events.iter().map(|EventEntry { event, receipt }| {
             let mut event = event.clone();
             if let (ClientAction::Append(append), Some(receipt)) = (&mut event.action, receipt) {
                 append.response = receipt.response();
             }
             event
         });
-        let members = state.members.values().map(|(member, connection)| SeenMember {
+        let members = state.members.values().map(|MemberEntry { member, connection }| SeenMember {
             has_hung_up: connection.is_closed_by_client(),
             ..member.clone()
         });
+
         let mut faults: Vec<_> =
             state.ended_faults.iter().chain(state.active_faults.values()).cloned().collect();
         faults.sort_by_key(|fault| fault.from);
+
         Some(JournalCopy {
             now: self.now(),
             started_at_unix_ms,
@@ -273,15 +311,14 @@ impl JournalState {
             self.events.pop_front();
             self.dropped += 1;
         }
-        self.events.push_back((event, receipt));
+        self.events.push_back(EventEntry { event, receipt });
     }
 
     fn clients(&self) -> Vec<SeenClient> {
-        let clients = self.clients.iter().map(|(client, connections)| {
+        let clients = self.clients.iter().map(|ClientEntry { client, connections }| {
             let ends = || connections.iter().map(|connection| connection.end.get());
             let is_connected = ends().any(|end| end.is_none());
-            let is_last_by_client =
-                ends().flatten().max().is_some_and(|(_, is_by_client)| *is_by_client);
+            let is_last_by_client = ends().flatten().max().is_some_and(|end| end.is_by_client);
             SeenClient {
                 is_connected,
                 has_ended: !is_connected && is_last_by_client,
@@ -320,6 +357,8 @@ impl JournalRecorder {
         );
     }
 
+    /// Returns the entry for this client's work on a partition; `None` if it is new and the list is
+    /// full.
     fn work<'a>(
         &self,
         state: &'a mut JournalState,
@@ -331,6 +370,7 @@ impl JournalRecorder {
         if !state.work.contains_key(&key) && !state.has_room(|state| state.work.len()) {
             return None;
         }
+
         let new = Work {
             client,
             role,
@@ -366,6 +406,7 @@ impl JournalRecorder {
             work.acks = append.acks;
             self.count(work);
         }
+
         state.requests.writes += 1;
         let awaited = (append.acks != 0).then(|| Arc::clone(&receipt));
         self.push(state, ClientAction::Append(append), awaited);
@@ -377,20 +418,25 @@ impl JournalRecorder {
         if self.connection.is_closed_by_client() {
             return;
         }
+
         let state = &mut *self.journal.state.lock();
         let Some(work) = self.work(state, ClientRole::Reader, fetch.partition) else { return };
         let previous = std::mem::replace(&mut work.position, fetch.to);
         let has_records = fetch.to > fetch.from;
+
+        // The reader begins, or has gone back to an earlier offset.
         if previous < 0 || fetch.from < previous {
             work.rereads += u64::from(has_records && work.started_from == Some(fetch.from));
             work.started_from = Some(fetch.from);
         }
+
         if has_records {
             self.count(work);
             state.requests.fetches += 1;
         } else if previous == fetch.to {
             return;
         }
+
         self.push(state, ClientAction::Fetch(fetch), None);
     }
 
@@ -404,6 +450,7 @@ impl JournalRecorder {
         let state = &mut *self.journal.state.lock();
         let group = Arc::<str>::from(shorten(group));
         state.requests.commits += u64::from(!is_transactional);
+
         for (partition, offset) in offsets {
             if let Some(work) = state.work.get_mut(&(self.client, ClientRole::Reader, partition))
                 && offset > work.committed
@@ -411,9 +458,11 @@ impl JournalRecorder {
                 work.committed = offset;
                 work.committed_at = Some(self.journal.now());
             }
+
             let commit = SeenCommit { group: Arc::clone(&group), partition, offset, is_by_member };
             self.push(state, ClientAction::Commit(commit), None);
         }
+
         self.record_last_commit(state, CoordinatorKey::Group(group));
     }
 
@@ -431,9 +480,8 @@ impl JournalRecorder {
     fn record_last_commit(&self, state: &mut JournalState, of: CoordinatorKey) {
         if state.commits.contains_key(&of) || state.has_room(|state| state.commits.len()) {
             let Self { client, broker, .. } = *self;
-            state
-                .commits
-                .insert(of.clone(), LastCommit { of, client, broker, at: self.journal.now() });
+            let commit = LastCommit { of: of.clone(), client, broker, at: self.journal.now() };
+            state.commits.insert(of, commit);
         }
     }
 
@@ -447,15 +495,16 @@ impl JournalRecorder {
         must_leave: bool,
     ) {
         let state = &mut *self.journal.state.lock();
-        let key = (shorten(group), shorten(member_id));
-        let before = state.members.remove(&key).map(|(member, _)| member);
+        let key = MemberKey { group: shorten(group), member_id: shorten(member_id) };
+        let before = state.members.remove(&key).map(|entry| entry.member);
         let now = self.journal.now();
         let before = before.as_ref();
         if before.is_none() && !state.has_room(|state| state.members.len()) {
             return;
         }
+
         let member = SeenMember {
-            group: key.0.clone(),
+            group: key.group.clone(),
             client: self.client,
             first_seen_at: before.map_or(now, |member| member.first_seen_at),
             seen_at: now,
@@ -465,13 +514,14 @@ impl JournalRecorder {
             must_leave: must_leave && before.is_none_or(|member| member.must_leave),
             has_hung_up: false,
         };
-        state.members.insert(key, (member, Arc::clone(&self.connection)));
+        state.members.insert(key, MemberEntry { member, connection: Arc::clone(&self.connection) });
     }
 
     /// Recognizes kafkajs, which does not send its name, by the name of its assignor.
     pub(crate) fn record_assignor(&self, assignor: &str) {
         if assignor == "RoundRobinAssigner"
-            && let Some((client, _)) = self.journal.state.lock().clients.get_mut(self.client.0)
+            && let Some(ClientEntry { client, .. }) =
+                self.journal.state.lock().clients.get_mut(self.client.0)
             && client.name.library.is_empty()
         {
             "kafkajs".clone_into(&mut client.name.library);
@@ -481,10 +531,11 @@ impl JournalRecorder {
     pub(crate) fn record_request(&self, api: ApiKey) {
         let state = &mut *self.journal.state.lock();
         state.requests.total += 1;
+
         if api == ApiKey::OffsetFetch {
             self.push(state, ClientAction::PositionLookup, None);
         } else if api == ApiKey::Metadata
-            && let Some((client, _)) = state.clients.get_mut(self.client.0)
+            && let Some(ClientEntry { client, .. }) = state.clients.get_mut(self.client.0)
         {
             client.metadata_broker = Some(self.broker);
         }

@@ -7,13 +7,19 @@ use tokio::time::Instant;
 
 use super::events::{ClientIndex, ResponseStatus, SeenResponse};
 
+/// How a connection has ended. The latest end is the greatest.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ConnectionEnd {
+    at: Instant,
+    pub(super) is_by_client: bool,
+}
+
 /// The part of a connection that the journal keeps.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionTrace {
     queued: AtomicU64,
     written: AtomicU64,
-    /// When the connection ended, and whether the client has closed it.
-    pub(super) end: OnceLock<(Instant, bool)>,
+    pub(super) end: OnceLock<ConnectionEnd>,
     /// `None` inside if the journal's list of clients is full.
     pub(super) client: OnceLock<Option<ClientIndex>>,
 }
@@ -34,11 +40,11 @@ impl ConnectionTrace {
 
     /// Records the end of the connection. Later calls have no effect.
     pub(crate) fn close(&self, is_by_client: bool) {
-        self.end.get_or_init(|| (Instant::now(), is_by_client));
+        self.end.get_or_init(|| ConnectionEnd { at: Instant::now(), is_by_client });
     }
 
     pub(super) fn is_closed_by_client(&self) -> bool {
-        self.end.get().is_some_and(|(_, is_by_client)| *is_by_client)
+        self.end.get().is_some_and(|end| end.is_by_client)
     }
 
     /// Returns the receipt for the request that is being handled.
@@ -68,13 +74,20 @@ impl AcknowledgementStatus {
     }
 
     pub(super) fn response(&self) -> SeenResponse {
+        // Read the end first. In the other order, a response that is written just before the
+        // connection ends could count as lost.
         let has_ended = self.connection.end.get().is_some();
         let is_written = self.connection.written.load(Ordering::Acquire) > self.response;
-        let status = match (is_written, self.has_failed.load(Ordering::Acquire)) {
-            (true, false) => ResponseStatus::Acknowledged,
-            (true, true) => ResponseStatus::Failed,
-            (false, _) if has_ended => ResponseStatus::Lost,
-            (false, _) => ResponseStatus::Pending,
+        let has_failed = self.has_failed.load(Ordering::Acquire);
+
+        let status = if is_written && has_failed {
+            ResponseStatus::Failed
+        } else if is_written {
+            ResponseStatus::Acknowledged
+        } else if has_ended {
+            ResponseStatus::Lost
+        } else {
+            ResponseStatus::Pending
         };
         SeenResponse {
             status,
