@@ -10,14 +10,20 @@ pub(crate) const REAL_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// topic.metadata.refresh.interval.ms of Kafka 0.8.
 const REAL_INTERVAL: Duration = Duration::from_mins(10);
 
-const EXAMPLES: &str = "\
-Examples:
-  milena incident                                      on three embedded brokers, takes less than a minute
-  milena incident --request-timeout 1s --interval 1s --duration 10s     ten times as fast
-  milena incident --interval never                     the usual workaround: the old producer never refreshes its metadata
-  milena incident -b LIST --fault 'milena cluster black-hole 3' --heal 'milena cluster heal'
-                                                     on the cluster LIST of `milena broker --brokers 3`
-  milena incident -b kafka1:9092,kafka2:9092,kafka3:9092 --fault 'virsh suspend kafka3' --heal 'virsh resume kafka3'";
+const EXAMPLES: &str = concat!(
+    "Examples:\n",
+    "  milena incident                                      \
+     on three embedded brokers, takes less than a minute\n",
+    "  milena incident --request-timeout 1s --interval 1s --duration 10s     ten times as fast\n",
+    "  milena incident --interval never                     \
+     the usual workaround: the old producer never refreshes its metadata\n",
+    "  milena incident -b LIST --fault 'milena cluster black-hole 3' \
+     --heal 'milena cluster heal'\n",
+    "                                                     \
+     on the cluster LIST of `milena broker --brokers 3`\n",
+    "  milena incident -b kafka1:9092,kafka2:9092,kafka3:9092 \
+     --fault 'virsh suspend kafka3' --heal 'virsh resume kafka3'",
+);
 
 /// Replay an incident: the host of a broker dies while two producers are sending
 ///
@@ -59,7 +65,12 @@ pub struct IncidentArgs {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
     pub(crate) request_timeout: Duration,
     /// The records per second of each producer
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 100,
+        value_parser = clap::value_parser!(u32).range(1..=10_000)
+    )]
     pub(crate) rate: u32,
     /// The random seed for the order in which the old producer asks the brokers. With the defaults,
     /// some refreshes ask the dead host first and some do not. In the real incident it was one in
@@ -84,6 +95,7 @@ impl IncidentArgs {
         let matches = Self::augment_args(clap::Command::new("incident"))
             .try_get_matches_from(["incident"])?;
         let mut args = Self::from_arg_matches(&matches)?;
+
         args.duration /= speed;
         args.request_timeout /= speed;
         args.interval.0 = args.interval.0.map(|interval| interval / speed);
@@ -114,6 +126,7 @@ impl IncidentArgs {
             }
             Some(_) => {}
         }
+
         if self.request_timeout != REAL_REQUEST_TIMEOUT {
             let factor = REAL_REQUEST_TIMEOUT.div_duration_f64(self.request_timeout);
             parts.push(format!(
@@ -121,6 +134,7 @@ impl IncidentArgs {
                 self.request_timeout
             ));
         }
+
         (!parts.is_empty()).then(|| parts.join(", "))
     }
 }
@@ -128,16 +142,20 @@ impl IncidentArgs {
 fn time(text: &str) -> Result<Duration, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
-    let seconds = match unit.trim() {
+    let seconds_per_unit = match unit.trim() {
         "ms" => 0.001,
         "s" => 1.0,
         "m" => 60.0,
+        // The range below rejects the result.
         _ => 0.0,
     };
-    let time = number.parse().ok().map(|number: f64| number * seconds);
-    time.filter(|time| (0.001..=86_400.0).contains(time))
-        .map(Duration::from_secs_f64)
-        .ok_or_else(|| "expected a time such as 500ms, 10s or 2m".to_owned())
+
+    match number.parse::<f64>().map(|number| number * seconds_per_unit) {
+        Ok(seconds) if (0.001..=86_400.0).contains(&seconds) => {
+            Ok(Duration::from_secs_f64(seconds))
+        }
+        _ => Err("expected a time such as 500ms, 10s or 2m".to_owned()),
+    }
 }
 
 fn interval(text: &str) -> Result<Interval, String> {

@@ -121,20 +121,22 @@ impl IncidentCluster {
                 cluster.has_injected_fault = true;
                 let began = Instant::now();
                 let started = start(&cluster.fault);
+
                 // Store the process before the first `await`, so that `close` can always stop it.
                 *cluster.fault_command.lock() = started.as_ref().ok().map(Child::id);
                 let running = cluster.fault_command.clone();
                 let text = format!("FAULT: a host dies by `{}`", cluster.fault);
+
                 tokio::spawn(async move {
                     let outcome = match started {
                         Ok(command) => wait_for(command).await.map(|()| began.elapsed()),
                         Err(error) => Err(error),
                     };
                     running.lock().take();
+
+                    let outcome = outcome.map_err(|error| format!("--fault: {error:#}"));
                     // Ignore the error: the receiver may already be gone.
-                    let _ = events
-                        .send(Event::Struck(outcome.map_err(|error| format!("--fault: {error:#}"))))
-                        .await;
+                    let _ = events.send(Event::FaultCommandEnded(outcome)).await;
                 });
                 Ok(text)
             }
@@ -163,6 +165,7 @@ impl Embedded {
         let builder =
             EmbeddedCluster::builder().brokers(3).session_timeout(args.scaled(SESSION_TIMEOUT));
         let cluster = builder.start().await.context("the embedded cluster failed to start")?;
+
         let admin = Admin::builder(cluster.bootstrap()).timeout(ADMIN_TIMEOUT).build()?;
         make_topic(&admin, &cluster.broker_ids(), &args.topic).await?;
         Ok(Box::new(Self { cluster, admin, black_hole: None }))
@@ -177,6 +180,7 @@ impl Embedded {
             .into_iter()
             .rfind(|id| Some(*id) != controller)
             .ok_or_else(|| anyhow!("no broker runs"))?;
+
         self.black_hole = Some(self.cluster.black_hole(id)?);
         Ok(format!("FAULT: the host of broker {id} dies; it answers nothing, not even with a RST"))
     }
@@ -197,15 +201,14 @@ impl Remote {
         })?;
         let brokers: Vec<i32> =
             view.cluster.nodes().map(|node| node.id).take(MAX_BROKERS).collect();
-        let made_topic =
-            make_topic(&admin, &brokers, &args.topic).await?.then(|| args.topic.clone());
-        let bootstrap = bootstrap.to_owned();
-        let fault = fault.to_owned();
-        let heal = args.heal.clone();
+
+        let is_new = make_topic(&admin, &brokers, &args.topic).await?;
+        let made_topic = is_new.then(|| args.topic.clone());
+
         Ok(Box::new(Self {
-            bootstrap,
-            fault,
-            heal,
+            bootstrap: bootstrap.to_owned(),
+            fault: fault.to_owned(),
+            heal: args.heal.clone(),
             admin,
             made_topic,
             has_injected_fault: false,
@@ -218,19 +221,22 @@ impl Remote {
         if let Some(leader) = self.fault_command.lock().take() {
             end_process_group(leader);
         }
-        let healed = match self.heal.filter(|_| self.has_injected_fault) {
-            Some(command) => match start(&command) {
+
+        let healed = match &self.heal {
+            Some(command) if self.has_injected_fault => match start(command) {
                 Ok(command) => wait_for(command).await,
                 Err(error) => Err(error),
             },
-            None => Ok(()),
+            _ => Ok(()),
         };
+
         if let Some(topic) = self.made_topic {
             let deleted = self.admin.delete_topics([&topic]).await.and_then(PerItem::all);
             if let Err(error) = deleted {
                 warn(&format!("cannot delete topic {topic}: {error}"));
             }
         }
+
         self.admin.close().await;
         healed.context("--heal: the host may still be dead")
     }

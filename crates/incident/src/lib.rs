@@ -2,9 +2,9 @@
 //! producer are sending.
 //!
 //! This crate is a part of the `milena` command, and its Rust API is not stable. Start with
-//! [`play()`]. A [`IncidentCluster`] provides the cluster and kills the host. Both producers send
-//! on one schedule, and a meter takes the wait of each record. An [`IncidentOutput`] receives the
-//! output. [`old_producer`] explains the incident.
+//! [`play()`]. An [`IncidentCluster`] provides the cluster and kills the host. Both producers send
+//! on one schedule, and a meter measures the wait of each record. An [`IncidentOutput`] receives
+//! the output. [`old_producer`] explains the incident.
 #![forbid(unsafe_code)]
 
 mod args;

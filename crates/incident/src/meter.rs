@@ -41,10 +41,17 @@ pub(crate) struct Meter {
     state: Mutex<State>,
 }
 
+/// A record without a result.
+#[derive(Clone, Copy, Debug)]
+struct WaitingRecord {
+    due: Duration,
+    partition: i32,
+}
+
 #[derive(Debug, Default)]
 struct State {
     /// The waiting records by number. The lowest number is the oldest.
-    waiting: BTreeMap<u64, (Duration, i32)>,
+    waiting: BTreeMap<u64, WaitingRecord>,
     /// The number of the next record.
     next: u64,
     done: Vec<Sample>,
@@ -59,7 +66,7 @@ impl Meter {
     /// Adds a record that was given to the producer.
     pub(crate) fn begin(&self, number: u64, due: Duration, partition: i32) {
         let mut state = self.lock();
-        state.waiting.insert(number, (due, partition));
+        state.waiting.insert(number, WaitingRecord { due, partition });
         state.next = number + 1;
     }
 
@@ -67,7 +74,8 @@ impl Meter {
     pub(crate) fn end(&self, number: u64, status: RecordStatus) {
         let now = self.start.elapsed();
         let mut state = self.lock();
-        let Some((due, partition)) = state.waiting.remove(&number) else { return };
+        let Some(WaitingRecord { due, partition }) = state.waiting.remove(&number) else { return };
+
         let wait = now.saturating_sub(due);
         state.done.push(Sample { due, wait, partition, status });
         state.worst_since_report = state.worst_since_report.max(Some(wait));
@@ -80,8 +88,8 @@ impl Meter {
         let ended =
             state.worst_since_report.take().map(|wait| LongestWait { wait, is_waiting: false });
         let oldest = state.waiting.values().next();
-        let waiting =
-            oldest.map(|(due, _)| LongestWait { wait: now.saturating_sub(*due), is_waiting: true });
+        let waiting = oldest
+            .map(|record| LongestWait { wait: now.saturating_sub(record.due), is_waiting: true });
         ended.into_iter().chain(waiting).max_by_key(|worst| worst.wait)
     }
 
@@ -97,13 +105,14 @@ impl Meter {
         let late = schedule
             .due_from(state.next, now)
             .into_iter()
-            .map(|record| (record.due, record.partition));
-        let waiting = state.waiting.values().copied().chain(late).map(|(due, partition)| Sample {
-            due,
-            wait: now.saturating_sub(due),
-            partition,
+            .map(|record| WaitingRecord { due: record.due, partition: record.partition });
+        let waiting = state.waiting.values().copied().chain(late).map(|record| Sample {
+            due: record.due,
+            wait: now.saturating_sub(record.due),
+            partition: record.partition,
             status: RecordStatus::Waiting,
         });
+
         let mut samples: Vec<Sample> = state.done.iter().copied().chain(waiting).collect();
         samples.sort_by_key(|sample| sample.due);
         samples

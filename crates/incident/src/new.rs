@@ -33,6 +33,7 @@ impl NewProducer {
     pub(crate) fn build(args: &IncidentArgs, bootstrap: &str) -> anyhow::Result<Producer> {
         let builder = Producer::builder(bootstrap).set("client.id", "new-producer");
         let mut builder = builder.set("linger.ms", "0");
+
         let timeout = args.scaled(REQUEST_TIMEOUT);
         if timeout != REQUEST_TIMEOUT {
             builder = builder.set("request.timeout.ms", &timeout.as_millis().max(1).to_string());
@@ -93,8 +94,10 @@ async fn send(
     let mut deliveries = JoinSet::new();
     while let Some(pause) = schedule.until_next() {
         sleep(pause).await;
+
         for record in schedule.take_due() {
             meter.begin(record.number, record.due, record.partition);
+
             let producer = Arc::clone(&producer);
             let meter = Arc::clone(&meter);
             let events = events.clone();
@@ -104,19 +107,22 @@ async fn send(
             // the others. The order does not matter here.
             deliveries.spawn(async move {
                 let outcome = deliver(&producer, &topic, record.partition).await;
-                meter.end(
-                    record.number,
-                    if outcome.is_ok() { RecordStatus::Acknowledged } else { RecordStatus::Failed },
-                );
+                let status =
+                    if outcome.is_ok() { RecordStatus::Acknowledged } else { RecordStatus::Failed };
+                meter.end(record.number, status);
+
                 if let Err(error) = outcome {
                     let at = schedule.now();
                     let who = "new";
                     let _ = events.send(Event::Failed { at, who, error: error.to_string() }).await;
                 }
             });
+
+            // Remove the tasks that have finished, so that the set does not grow.
             while deliveries.try_join_next().is_some() {}
         }
     }
+
     while deliveries.join_next().await.is_some() {}
 }
 

@@ -5,12 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::old_producer::{KeyedMessage, Partitioner, Producer, ProducerConfig};
 use anyhow::Context as _;
 use tokio::sync::mpsc;
 
 use crate::args::IncidentArgs;
 use crate::meter::{Meter, RecordStatus};
+use crate::old_producer::{
+    KeyedMessage, Partitioner, Producer, ProducerConfig, RefreshReport, SendError,
+};
 use crate::schedule::{RECORD, Schedule, WARM_UP};
 use crate::time_line::Event;
 
@@ -30,11 +32,11 @@ impl OldProducer {
         bootstrap: &str,
         events: mpsc::Sender<Event>,
     ) -> anyhow::Result<Producer> {
+        let interval = match args.interval.0 {
+            Some(interval) => interval.as_millis().to_string(),
+            None => "-1".to_owned(),
+        };
         let mut config = ProducerConfig::default();
-        let interval = args
-            .interval
-            .0
-            .map_or_else(|| "-1".to_owned(), |interval| interval.as_millis().to_string());
         for (key, value) in [
             ("metadata.broker.list", bootstrap),
             ("request.required.acks", "-1"),
@@ -44,10 +46,11 @@ impl OldProducer {
         ] {
             config.set(key, value)?;
         }
-        let on_refresh = move |report: &crate::old_producer::RefreshReport| {
+
+        let on_refresh = move |report: &RefreshReport| {
+            let event = Event::Refreshed { ended: Instant::now(), report: report.clone() };
             // Ignore the error: the receiver may already be gone.
-            let _ = events
-                .blocking_send(Event::Refreshed { ended: Instant::now(), report: report.clone() });
+            let _ = events.blocking_send(event);
         };
         Ok(Producer::builder(config)
             .seed(args.seed)
@@ -68,10 +71,10 @@ impl OldProducer {
     ) -> anyhow::Result<Producer> {
         let sent = tokio::task::spawn_blocking(move || {
             for _ in 0..WARM_UP {
-                producer
-                    .send((0..partitions).map(|partition| message(&topic, partition)).collect())?;
+                let messages = (0..partitions).map(|partition| message(&topic, partition));
+                producer.send(messages.collect())?;
             }
-            Ok::<_, crate::old_producer::SendError>(producer)
+            Ok::<_, SendError>(producer)
         });
         sent.await?.context("the old producer, before the run")
     }
@@ -88,6 +91,7 @@ impl OldProducer {
     ) -> anyhow::Result<Self> {
         let ended = Arc::<AtomicBool>::default();
         let old = Self { ended: Arc::clone(&ended) };
+
         let run = move || send(&producer, schedule, &meter, &events, &ended);
         thread::Builder::new()
             .name("old-producer".to_owned())
@@ -118,15 +122,18 @@ fn send(
             thread::sleep(pause.min(Duration::from_millis(100)));
             continue;
         }
+
         for record in &due {
             meter.begin(record.number, record.due, record.partition);
         }
         let messages = due.iter().map(|record| message(&schedule.topic, record.partition));
         let sent = producer.send(messages.collect());
+
         let status = if sent.is_ok() { RecordStatus::Acknowledged } else { RecordStatus::Failed };
         for record in &due {
             meter.end(record.number, status);
         }
+
         if let Err(error) = sent {
             let at = schedule.now();
             let who = "old";

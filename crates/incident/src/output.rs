@@ -1,4 +1,5 @@
-//! [`IncidentOutput`]: the receiver of a run's output, which is the terminal or the page of `milena ui`.
+//! [`IncidentOutput`]: the receiver of a run's output, which is the terminal or the page of
+//! `milena ui`.
 
 use std::time::Duration;
 

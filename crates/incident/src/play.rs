@@ -35,7 +35,7 @@ const MAX_PRINTED_FAILURES: u32 = 5;
 /// Plays the incident, and returns the plot as SVG.
 ///
 /// # Errors
-/// The topic has no leaders, a producer cannot start, the fault command fails, or the audience
+/// The topic has no leaders, a producer cannot start, the fault command fails, or `output`
 /// returns an error.
 pub async fn play(
     cluster: &mut IncidentCluster,
@@ -62,6 +62,7 @@ pub async fn play(
     play.print(&play.opening(&cluster.describe(args)))?;
     let old = OldProducer::start(old, schedule.clone(), Arc::clone(&play.old), sender.clone())?;
     let new = NewProducer::start(new, schedule.clone(), Arc::clone(&play.new), sender.clone());
+
     play.until_the_end(cluster, &sender, events, views).await?;
     drop(old);
     let summary = play.summary(&schedule);
@@ -74,13 +75,14 @@ pub async fn play(
 /// Waits until each partition of the topic has a leader.
 async fn first_view(views: &mut mpsc::Receiver<Seen>, topic: &str) -> anyhow::Result<View> {
     let led = async {
-        while let Some((_, view)) = views.recv().await {
+        while let Some(Seen { view, .. }) = views.recv().await {
             if view.is_led() {
                 return Some(view);
             }
         }
         None
     };
+
     let view = timeout(LEADER_TIMEOUT, led).await.ok().flatten();
     view.ok_or_else(|| {
         anyhow!("topic {topic} does not have a leader for every partition after {LEADER_TIMEOUT:?}")
@@ -99,9 +101,13 @@ struct IncidentRun<'a> {
     old: Arc<Meter>,
     new: Arc<Meter>,
     refreshes: Vec<Refresh>,
+    /// When the host died.
     fault: Option<Duration>,
+    /// When all partitions of the dead host had other leaders.
     moved: Option<Duration>,
+    /// The brokers on the dead host.
     dead: BTreeSet<i32>,
+    /// The number of failures of each producer.
     failures: BTreeMap<&'static str, u32>,
 }
 
@@ -145,8 +151,10 @@ impl<'a> IncidentRun<'a> {
 
     fn subtitle(&self) -> String {
         let IncidentArgs { rate, request_timeout, interval, .. } = self.args;
-        let interval =
-            interval.0.map_or_else(|| "never".to_owned(), |interval| format!("every {interval:?}"));
+        let interval = match interval.0 {
+            Some(interval) => format!("every {interval:?}"),
+            None => "never".to_owned(),
+        };
         format!(
             "{rate} records/s each, acks=all; the old one refreshes {interval}, its \
              request.timeout.ms is {request_timeout:?}"
@@ -167,6 +175,7 @@ impl<'a> IncidentRun<'a> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let end = start + self.args.duration;
         let fault_at = start + self.args.fault_at();
+
         loop {
             tokio::select! {
                 biased;
@@ -181,10 +190,12 @@ impl<'a> IncidentRun<'a> {
                 () = sleep_until(end) => break,
             }
         }
+
         let late = end + LAST_OUTCOMES;
         while TokioInstant::now() < late && !(self.old.is_idle() && self.new.is_idle()) {
             sleep(Duration::from_millis(20)).await;
         }
+
         while let Ok(event) = events.try_recv() {
             self.print_event(event)?;
         }
@@ -193,12 +204,12 @@ impl<'a> IncidentRun<'a> {
 
     fn print_event(&mut self, event: Event) -> anyhow::Result<()> {
         let text = match event {
-            Event::Struck(Ok(took)) => time_line::line(
-                self.start.elapsed(),
-                &format!("the command took {}", time_line::wait(took)),
-            ),
-            Event::Struck(Err(error)) => return Err(anyhow!(error)),
-            // Before the start of the run.
+            Event::FaultCommandEnded(Ok(took)) => {
+                let text = format!("the command took {}", time_line::wait(took));
+                time_line::line(self.start.elapsed(), &text)
+            }
+            Event::FaultCommandEnded(Err(error)) => return Err(anyhow!(error)),
+            // Refreshes during the warm-up do not belong to the run.
             Event::Refreshed { ended, .. } if ended < self.start => return Ok(()),
             Event::Refreshed { ended, report } => {
                 let at = ended - self.start;
@@ -218,20 +229,22 @@ impl<'a> IncidentRun<'a> {
         self.print(&text)
     }
 
-    fn on_view(&mut self, (at, view): &Seen) -> anyhow::Result<()> {
+    /// Reports the first view after the fault in which the cluster has replaced the dead host.
+    fn on_view(&mut self, Seen { at, view }: &Seen) -> anyhow::Result<()> {
         if self.fault.is_none() || self.moved.is_some() {
             return Ok(());
         }
         let Some(gone) = view.has_moved_from(&self.before) else { return Ok(()) };
+
         let at = at.saturating_duration_since(self.start);
         self.moved = Some(at);
         self.dead = gone;
+
         let moves = view.moves_from(&self.before);
-        let text = match moves.is_empty() {
-            false => format!("LEADERS HAVE MOVED: partition → broker {moves}"),
-            true => {
-                format!("A BROKER HAS LEFT the cluster. It led no partition of {}", self.args.topic)
-            }
+        let text = if moves.is_empty() {
+            format!("A BROKER HAS LEFT the cluster. It led no partition of {}", self.args.topic)
+        } else {
+            format!("LEADERS HAVE MOVED: partition → broker {moves}")
         };
         self.print(&time_line::line(at, &text))
     }

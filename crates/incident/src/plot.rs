@@ -34,8 +34,10 @@ const STYLE: &str = "\
   .event { stroke: #1c1c1c; stroke-width: 1.4; stroke-dasharray: 6 4; }
   .held { fill: #c44e00; opacity: 0.16; stroke: none; }
   @media (prefers-color-scheme: dark) {
-    text { fill: #ececec; } .quiet { fill: #a0a0a0; } .ground { fill: #14171a; } .grid { stroke: #32373c; }
-    .axis { stroke: #a0a0a0; } .old { stroke: #ff9a4d; } .new { stroke: #5fb8ff; } .event { stroke: #ececec; }
+    text { fill: #ececec; } .quiet { fill: #a0a0a0; } .ground { fill: #14171a; } .grid { \
+      stroke: #32373c; }
+    .axis { stroke: #a0a0a0; } .old { stroke: #ff9a4d; } .new { stroke: #5fb8ff; } .event { \
+      stroke: #ececec; }
     .held { fill: #ff9a4d; }
   }
 ";
@@ -45,12 +47,14 @@ pub(crate) fn svg(summary: &Summary, length: Duration, subtitle: &str) -> String
     let length = length.max(Duration::from_millis(1));
     let old = Points::of(&summary.old, length);
     let new = Points::of(&summary.new, length);
+
+    let moved = summary.moved.unwrap_or(length);
     let in_between = summary.new.iter().filter(|sample| {
-        let moved = summary.moved.unwrap_or(length);
         (summary.fault..moved).contains(&sample.due) && !summary.touched.contains(&sample.partition)
     });
     let untouched =
         if summary.touched.is_empty() { Points::default() } else { Points::of(in_between, length) };
+
     let scale = Scale::of(&old, &new, length);
     Plot { summary, scale, old, new, untouched, subtitle }.draw()
 }
@@ -78,6 +82,7 @@ impl<'a> Points<'a> {
     fn of(samples: impl IntoIterator<Item = &'a Sample>, length: Duration) -> Self {
         let piece = length.as_secs_f64() / BUCKETS;
         let mut points = Self::default();
+
         for sample in samples {
             let number = (sample.due.as_secs_f64() / piece) as u32;
             let keep = |found: &mut BTreeMap<u32, &'a Sample>| {
@@ -86,11 +91,13 @@ impl<'a> Points<'a> {
                     *longest = sample;
                 }
             };
+
             keep(&mut points.longest);
             if sample.status == RecordStatus::Failed {
                 keep(&mut points.failed);
             }
         }
+
         points
     }
 
@@ -115,6 +122,7 @@ impl Scale {
             |wait: Option<Duration>, or: f64| wait.map_or(or, |wait| wait.as_secs_f64().max(1e-6));
         let least = seconds(all().min(), 1e-3);
         let most = seconds(all().max(), 1.0);
+
         // Do not extend the axis to very short waits. It is enough to see that they are short.
         let lowest = (least.log10().floor() as i32).clamp(-4, -1);
         let highest = (most.log10().ceil() as i32).max(0);
@@ -154,23 +162,29 @@ impl Plot<'_> {
              class=\"ground\" width=\"{WIDTH}\" height=\"{HEIGHT}\"/>\n",
             escape(self.summary.findings().trim_end())
         );
+
         self.heading(&mut out);
         self.axes(&mut out);
         self.held_up(&mut out);
+
         self.line(&mut out, &self.old, "old");
         self.line(&mut out, &self.new, "new");
         self.line(&mut out, &self.untouched, "new untouched");
+
         self.event(&mut out, self.summary.fault, 0.0, "the host dies");
         if let Some(moved) = self.summary.moved {
             self.event(&mut out, moved, 16.0, "leaders have moved");
         }
+
         out.push_str("</svg>\n");
         out
     }
 
+    /// Draws the title, the subtitle and the legend.
     fn heading(&self, out: &mut String) {
         text(out, LEFT, 28.0, "title", "A broker's host dies: how long records waited");
         text(out, LEFT, 48.0, "quiet", self.subtitle);
+
         let entry = |out: &mut String, column: f64, row: f64, class: &str, label: &str| {
             let x = LEFT + 330.0 * column;
             let y = 68.0 + 20.0 * row;
@@ -185,19 +199,15 @@ impl Plot<'_> {
             };
             text(out, x + 31.0, y + 4.5, "", label);
         };
+
         entry(out, 0.0, 0.0, "old", "old producer (Kafka 0.8)");
         entry(out, 0.0, 1.0, "new", "new producer (Milena)");
         if self.summary.held_up().next().is_some() {
             entry(out, 1.0, 0.0, "held", "a refresh of the old producer waits for the dead host");
         }
         if !self.untouched.longest.is_empty() {
-            entry(
-                out,
-                1.0,
-                1.0,
-                "new untouched",
-                "new producer, partitions without a replica on the dead host",
-            );
+            let label = "new producer, partitions without a replica on the dead host";
+            entry(out, 1.0, 1.0, "new untouched", label);
         }
     }
 
@@ -214,8 +224,11 @@ impl Plot<'_> {
             };
             text(out, LEFT - 8.0, y + 4.5, "end", &label);
         }
+
         let step = scale.step();
         let mut tick = 0.0;
+
+        // The margin keeps the last label, although the sum of the steps has rounding errors.
         while tick <= scale.seconds * 1.0001 {
             let x = scale.x(Duration::from_secs_f64(tick));
             _ = writeln!(out, "<path class=\"axis\" d=\"M{x:.1} {BOTTOM}v5\"/>");
@@ -227,14 +240,11 @@ impl Plot<'_> {
             out,
             "<path class=\"axis\" d=\"M{LEFT} {TOP}V{BOTTOM}H{RIGHT}\" fill=\"none\"/>"
         );
+
         let middle = f64::midpoint(LEFT, RIGHT);
-        text(
-            out,
-            middle,
-            BOTTOM + 44.0,
-            "middle",
-            "when the record was due, in seconds since the start",
-        );
+        let label = "when the record was due, in seconds since the start";
+        text(out, middle, BOTTOM + 44.0, "middle", label);
+
         let middle = f64::midpoint(TOP, BOTTOM);
         _ = writeln!(
             out,
@@ -269,6 +279,7 @@ impl Plot<'_> {
         if !path.is_empty() {
             _ = writeln!(out, "<path class=\"line {class}\" d=\"{path}\"/>");
         }
+
         for sample in points.failed.values() {
             let (x, y) = place(sample);
             _ = writeln!(
@@ -284,12 +295,14 @@ impl Plot<'_> {
         let x = self.scale.x(at);
         let top = TOP - 32.0 + below;
         _ = writeln!(out, "<path class=\"event\" d=\"M{x:.1} {top}V{BOTTOM}\"/>");
+
         // At the right end, put the label to the left of the line.
         let (x, class) = if x > RIGHT - 160.0 { (x - 4.0, "end") } else { (x + 4.0, "") };
         text(out, x, TOP - 21.0 + below, class, &format!("{label} ({:.1} s)", at.as_secs_f64()));
     }
 }
 
+/// Formats 10^`power` seconds as a number of milliseconds. `power` must be negative.
 fn millis(power: i32) -> String {
     if power < -3 {
         format!("{:.*}", (-3 - power) as usize, 10_f64.powi(power + 3))

@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::old_producer::{BrokerAddress, SyncProducer, SystemEnvironment};
 use anyhow::Context as _;
 use milena_protocol::HostPort;
 use milena_protocol::messages::MetadataResponse;
 use tokio::sync::mpsc;
+
+use crate::old_producer::{BrokerAddress, SyncProducer, SystemEnvironment};
 
 /// The interval between two requests to a broker.
 const EVERY: Duration = Duration::from_millis(50);
@@ -27,8 +28,11 @@ pub(crate) struct View {
     pub(crate) replicas: BTreeMap<i32, Vec<i32>>,
 }
 
-/// The time and content of a new view.
-pub(crate) type Seen = (Instant, View);
+/// A new view, with the time at which it arrived.
+pub(crate) struct Seen {
+    pub(crate) at: Instant,
+    pub(crate) view: View,
+}
 
 impl View {
     fn of(response: &MetadataResponse, topic: &str) -> Self {
@@ -36,8 +40,8 @@ impl View {
             let port = u16::try_from(broker.port).unwrap_or_default();
             (broker.node_id, HostPort { host: &broker.host, port }.to_string())
         });
-        let brokers = brokers.collect();
-        let mut view = Self { brokers, ..Self::default() };
+        let mut view = Self { brokers: brokers.collect(), ..Self::default() };
+
         let topics = response.topics.iter().filter(|found| found.name.as_deref() == Some(topic));
         for partition in topics.flat_map(|topic| &topic.partitions) {
             let leader =
@@ -45,6 +49,7 @@ impl View {
             view.leaders.insert(partition.partition_index, leader);
             view.replicas.insert(partition.partition_index, partition.replica_nodes.clone());
         }
+
         view
     }
 
@@ -115,11 +120,13 @@ impl Probe {
                 TIMEOUT,
                 Arc::new(SystemEnvironment::new()),
             );
+
             let spawned = thread::Builder::new()
                 .name(format!("probe-{broker}"))
                 .spawn(move || watch(producer, &topic, &ended, &seen));
             spawned.context("cannot start a thread")?;
         }
+
         Ok(probe)
     }
 }
@@ -136,15 +143,17 @@ fn watch(mut producer: SyncProducer, topic: &str, ended: &AtomicBool, seen: &mps
         if ended.load(Ordering::Relaxed) {
             return;
         }
+
         if let Ok(response) = producer.fetch_metadata([topic], correlation_id) {
             let view = View::of(&response, topic);
             if last.as_ref() != Some(&view) {
                 last = Some(view.clone());
-                if seen.blocking_send((Instant::now(), view)).is_err() {
+                if seen.blocking_send(Seen { at: Instant::now(), view }).is_err() {
                     return;
                 }
             }
         }
+
         thread::sleep(EVERY);
     }
 }

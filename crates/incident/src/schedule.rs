@@ -1,4 +1,5 @@
-//! [`Schedule`]: when each record of a producer is due. It does not depend on the results of earlier records.
+//! [`Schedule`]: when each record of a producer is due. It does not depend on the results of
+//! earlier records.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

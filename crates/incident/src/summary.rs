@@ -76,11 +76,11 @@ impl Summary {
     /// The waits of both producers before and after the fault.
     pub fn rows(&self) -> [[String; 8]; 2] {
         let row = |name: &str, samples: &[Sample]| {
-            let failed =
-                samples.iter().filter(|sample| sample.status == RecordStatus::Failed).count()
-                    as u64;
+            let failed = samples.iter().filter(|sample| sample.status == RecordStatus::Failed);
+            let failed = failed.count() as u64;
             let before = |sample: &Sample| sample.due + sample.wait < self.fault;
             let longest = |what: &dyn Fn(&Sample) -> bool| show(longest(samples, what));
+
             [
                 name.to_owned(),
                 HumanCount(samples.len() as u64).to_string(),
@@ -92,26 +92,30 @@ impl Summary {
                 longest(&|sample| self.moved.is_some_and(|moved| sample.due > moved)),
             ]
         };
+
         [row("old", &self.old), row("new", &self.new)]
     }
 
     /// The results in one line.
     pub(crate) fn verdict(&self) -> String {
-        let cluster = self.moved.map_or_else(
-            || "No leader has moved".to_owned(),
-            |moved| format!("The cluster recovered in {}", wait(moved.saturating_sub(self.fault))),
-        );
+        let cluster = match self.moved {
+            Some(moved) => {
+                format!("The cluster recovered in {}", wait(moved.saturating_sub(self.fault)))
+            }
+            None => "No leader has moved".to_owned(),
+        };
         let old = match self.held_up().map(Refresh::held_up).max() {
             Some(longest) => format!(
                 "stopped {} to ask the dead host, for up to {}",
                 times(self.held_up().count()),
                 wait(longest)
             ),
-            None => format!("waited {}", show(self.after(&self.old))),
+            None => format!("waited {}", show(self.longest_after_fault(&self.old))),
         };
+
         format!(
             "{cluster}. The longest wait of Milena's producer was {}. That of Kafka 0.8 {old}.",
-            show(self.after(&self.new))
+            show(self.longest_after_fault(&self.new))
         )
     }
 
@@ -131,6 +135,7 @@ impl Summary {
                 led no partition."
                 .to_owned();
         };
+
         let dead: Vec<String> = self.dead.iter().map(ToString::to_string).collect();
         let took = wait(moved.saturating_sub(self.fault));
         format!(
@@ -143,6 +148,7 @@ impl Summary {
         let after = self.refreshes.iter().filter(|refresh| refresh.at > self.fault).count();
         let held_up: Vec<&Refresh> = self.held_up().collect();
         let longest_refresh = held_up.iter().map(|refresh| refresh.held_up()).max();
+
         let refreshes = match (after, longest_refresh) {
             (0, _) => "it has not refreshed its metadata after the fault.".to_owned(),
             (after, None) => format!(
@@ -159,11 +165,13 @@ impl Summary {
                 wait(self.request_timeout)
             ),
         };
-        format!("{refreshes} The longest wait of a record was {}.", show(self.after(&self.old)))
+
+        let longest = show(self.longest_after_fault(&self.old));
+        format!("{refreshes} The longest wait of a record was {longest}.")
     }
 
     fn new_producer_findings(&self) -> String {
-        let worst = self.after(&self.new);
+        let worst = self.longest_after_fault(&self.new);
         let took = self.moved.map(|moved| moved.saturating_sub(self.fault));
         let compared = match (worst, took) {
             (Some(worst), Some(took)) if worst.wait > took => {
@@ -172,6 +180,7 @@ impl Summary {
             _ => String::new(),
         };
         let mut text = format!("the longest wait of a record was {}{compared}.", show(worst));
+
         if let Some(moved) = self.moved {
             let healthy = longest(&self.new, &|sample| {
                 sample.due + sample.wait >= self.fault && !self.touched.contains(&sample.partition)
@@ -182,13 +191,15 @@ impl Summary {
                     show(healthy)
                 ));
             }
+
             let later = longest(&self.new, &|sample| sample.due > moved);
             text.push_str(&format!(" After the leader change it was {}.", show(later)));
         }
+
         text
     }
 
-    fn after(&self, samples: &[Sample]) -> Option<Longest> {
+    fn longest_after_fault(&self, samples: &[Sample]) -> Option<Longest> {
         longest(samples, &|sample| sample.due + sample.wait >= self.fault)
     }
 }

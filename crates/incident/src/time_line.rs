@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::old_producer::{MetadataAttempt, RefreshReport};
-
 use crate::meter::LongestWait;
+use crate::old_producer::{MetadataAttempt, RefreshReport};
 
 /// An event. Times are relative to the start of the run.
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
     /// The command that kills the host has ended after this time, or has failed.
-    Struck(Result<Duration, String>),
+    FaultCommandEnded(Result<Duration, String>),
     /// The old producer has refreshed its metadata.
     Refreshed { ended: Instant, report: RefreshReport },
     /// A producer's records have failed.
@@ -25,11 +24,10 @@ pub(crate) fn line(at: Duration, text: &str) -> String {
 
 /// Formats the longest waits of the last second.
 pub(crate) fn second(at: Duration, old: Option<LongestWait>, new: Option<LongestWait>) -> String {
-    let show = |worst: Option<LongestWait>| {
-        worst.map_or_else(
-            || "-".to_owned(),
-            |worst| format!("{}{}", wait(worst.wait), if worst.is_waiting { " …" } else { "" }),
-        )
+    let show = |worst: Option<LongestWait>| match worst {
+        Some(worst) if worst.is_waiting => format!("{} …", wait(worst.wait)),
+        Some(worst) => wait(worst.wait),
+        None => "-".to_owned(),
     };
     line(at, format!("  longest wait   old {:<12} new {}", show(old), show(new)).trim_end())
 }
@@ -48,6 +46,7 @@ pub(crate) fn refresh(report: &RefreshReport, brokers: &BTreeMap<String, i32>) -
             Some(error) => format!("{name} (failed: {error})"),
         }
     };
+
     let asked: Vec<String> = report.attempts.iter().map(ask).collect();
     format!("old producer has refreshed: asked {}", asked.join(", then "))
 }

@@ -72,6 +72,7 @@ impl BlockingChannel {
             let text = format!("response of {length} bytes: the peer is not a Kafka broker");
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
+
         let mut frame = Vec::new();
         // The buffer grows with the received data, because the length may be wrong.
         socket.take(length.into()).read_to_end(&mut frame)?;

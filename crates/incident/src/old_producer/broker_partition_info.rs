@@ -1,4 +1,5 @@
-//! [`BrokerPartitionInfo`]: the metadata cache of the producer (`kafka.producer.BrokerPartitionInfo`).
+//! [`BrokerPartitionInfo`]: the metadata cache of the producer
+//! (`kafka.producer.BrokerPartitionInfo`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -54,9 +55,11 @@ impl BrokerPartitionInfo {
         if !self.topic_partition_info.contains_key(topic) {
             self.update_info(&BTreeSet::from([topic.to_owned()]), pool, correlation_id)?;
         }
-        let known =
-            self.topic_partition_info.get(topic).filter(|partitions| !partitions.is_empty());
-        known.cloned().ok_or_else(|| SendError::UnknownTopic(topic.to_owned()))
+
+        match self.topic_partition_info.get(topic) {
+            Some(partitions) if !partitions.is_empty() => Ok(partitions.clone()),
+            _ => Err(SendError::UnknownTopic(topic.to_owned())),
+        }
     }
 
     /// Fetches the metadata of these topics, and creates new connections to all of their leaders.
@@ -81,6 +84,7 @@ impl BrokerPartitionInfo {
             on_refresh(&report);
         }
         let response = fetched?;
+
         let brokers = brokers_of(&response);
         let mut leaders = BTreeMap::new();
         for topic in response.topics {
@@ -89,12 +93,16 @@ impl BrokerPartitionInfo {
                 tracing::warn!(topic = name, "no metadata: {}", topic.error_code);
                 continue;
             }
+
             let partitions = partitions_of(&topic.partitions, &brokers);
             for leader in partitions.iter().filter_map(|partition| partition.leader) {
-                leaders.extend(brokers.get(&leader).map(|address| (leader, address.clone())));
+                if let Some(address) = brokers.get(&leader) {
+                    leaders.insert(leader, address.clone());
+                }
             }
             self.topic_partition_info.insert(name, partitions);
         }
+
         pool.update_producer(leaders);
         Ok(())
     }

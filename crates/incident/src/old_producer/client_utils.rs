@@ -1,5 +1,5 @@
-//! [`fetch_topic_metadata`]: asks the configured brokers one after the other (`kafka.client.ClientUtils`). This is the defect of the old
-//! producer.
+//! [`fetch_topic_metadata`]: asks the configured brokers one after the other
+//! (`kafka.client.ClientUtils`). This is the defect of the old producer.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,6 +58,7 @@ pub(crate) fn fetch_topic_metadata(
 ) -> (RefreshReport, Result<MetadataResponse, SendError>) {
     let mut brokers = config.metadata_broker_list.clone();
     brokers.shuffle(rng);
+
     let started = environment.now();
     let mut attempts = Vec::new();
     let mut outcome = None;
@@ -66,17 +67,25 @@ pub(crate) fn fetch_topic_metadata(
         let mut producer = SyncProducer::of(broker.clone(), config, environment);
         let response = producer.fetch_metadata(topics, correlation_id);
         drop(producer);
+
         let error = response.as_ref().err().cloned();
         let answered = response.is_ok();
         if let Some(error) = &error {
-            tracing::warn!(%broker, ?topics, correlation_id, "fetching topic metadata failed: {error}");
+            tracing::warn!(
+                %broker,
+                ?topics,
+                correlation_id,
+                "fetching topic metadata failed: {error}"
+            );
         }
         attempts.push(MetadataAttempt { broker, duration: environment.now() - began, error });
+
         outcome = Some(response);
         if answered {
             break;
         }
     }
+
     let report = RefreshReport { started, duration: environment.now() - started, attempts };
     let failed = |last| SendError::NoMetadata {
         topics: topics.iter().cloned().collect(),

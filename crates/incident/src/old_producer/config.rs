@@ -60,6 +60,7 @@ impl ProducerConfig {
             expected,
         };
         let millis = || value.parse::<u32>().map(|millis| Duration::from_millis(millis.into()));
+
         match key {
             "metadata.broker.list" => self.metadata_broker_list = parse_broker_list(value)?,
             "request.required.acks" => {
@@ -88,6 +89,7 @@ impl ProducerConfig {
             "client.id" => value.clone_into(&mut self.client_id),
             _ => return Err(ConfigError::Unknown { key: key.to_owned(), known: KNOWN }),
         }
+
         Ok(())
     }
 

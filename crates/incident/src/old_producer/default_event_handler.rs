@@ -1,4 +1,5 @@
-//! [`DefaultEventHandler`]: the send loop with refresh, dispatch and retries (`kafka.producer.async.DefaultEventHandler`).
+//! [`DefaultEventHandler`]: the send loop with refresh, dispatch and retries
+//! (`kafka.producer.async.DefaultEventHandler`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +31,12 @@ const NOT_IDEMPOTENT: Seal = Seal {
     base_offset: 0,
 };
 
-type TopicAndPartition = (String, i32);
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct TopicAndPartition {
+    topic: String,
+    partition: i32,
+}
+
 /// The messages for each broker. `None` has the partitions without a leader.
 type MessagesByBroker = BTreeMap<Option<i32>, BTreeMap<TopicAndPartition, Vec<KeyedMessage>>>;
 
@@ -75,6 +81,7 @@ impl DefaultEventHandler {
             order,
             on_refresh,
         );
+
         Self {
             broker_partition_info: info,
             producer_pool: ProducerPool::new(Arc::clone(&config), Arc::clone(&environment)),
@@ -96,10 +103,12 @@ impl DefaultEventHandler {
     pub(crate) fn handle(&mut self, messages: Vec<KeyedMessage>) -> Result<(), SendError> {
         let tries = self.config.message_send_max_retries.saturating_add(1);
         let mut outstanding = FailedMessages { messages, cause: None };
+
         for _ in 0..tries {
             if outstanding.messages.is_empty() {
                 return Ok(());
             }
+
             let topics = topics_of(&outstanding.messages);
             self.topic_metadata_to_refresh.extend(topics);
             if self.refresh_is_due() {
@@ -108,6 +117,7 @@ impl DefaultEventHandler {
                 // Also after a failed refresh: the next one is due after the interval.
                 self.last_topic_metadata_refresh_time = Some(self.environment.now());
             }
+
             outstanding = self.dispatch(outstanding.messages);
             if !outstanding.messages.is_empty() {
                 self.environment.sleep(self.config.retry_backoff);
@@ -115,9 +125,11 @@ impl DefaultEventHandler {
                 self.refresh(&topics_of(&outstanding.messages));
             }
         }
+
         if outstanding.messages.is_empty() {
             return Ok(());
         }
+
         let topics: Vec<String> = topics_of(&outstanding.messages).into_iter().collect();
         let cause = Box::new(outstanding.cause.unwrap_or(SendError::Closed));
         tracing::error!(?topics, "failed to send: {cause}");
@@ -157,21 +169,24 @@ impl DefaultEventHandler {
                 return FailedMessages { messages, cause: Some(cause) };
             }
         };
+
         let mut outstanding = FailedMessages { messages: Vec::new(), cause: None };
         for (broker, mut partitions) in by_broker {
             let failed = match broker {
-                None => partitions
-                    .keys()
-                    .map(|at| (at.clone(), SendError::NoLeader(at.0.clone())))
-                    .collect(),
+                None => without_leader(&partitions),
                 Some(broker) => self.send(broker, &partitions),
             };
             for (at, cause) in failed {
-                tracing::warn!(topic = at.0, partition = at.1, "failed to send: {cause}");
+                tracing::warn!(
+                    topic = at.topic,
+                    partition = at.partition,
+                    "failed to send: {cause}"
+                );
                 outstanding.messages.extend(partitions.remove(&at).unwrap_or_default());
                 outstanding.cause = Some(cause);
             }
         }
+
         outstanding
     }
 
@@ -186,10 +201,12 @@ impl DefaultEventHandler {
             let partitions =
                 self.broker_partition_info.get(topic, &mut self.producer_pool, correlation_id)?;
             let number = self.partition_of(message, &partitions)?;
+
             // Partitions without a leader fail later, so that the other messages are still sent.
-            let leader = partitions.iter().find(|known| known.partition == number);
-            let of_broker = by_broker.entry(leader.and_then(|known| known.leader)).or_default();
-            of_broker.entry((topic.clone(), number)).or_default().push(message.clone());
+            let known = partitions.iter().find(|known| known.partition == number);
+            let leader = known.and_then(|known| known.leader);
+            let at = TopicAndPartition { topic: topic.clone(), partition: number };
+            by_broker.entry(leader).or_default().entry(at).or_default().push(message.clone());
         }
         Ok(by_broker)
     }
@@ -203,6 +220,7 @@ impl DefaultEventHandler {
         let Some(key) = message.partition_key_or_key() else {
             return self.sticky_partition(topic, partitions);
         };
+
         let count = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
         let partition = self.partitioner.partition(key, count);
         if (0..count).contains(&partition) {
@@ -221,6 +239,7 @@ impl DefaultEventHandler {
         if let Some(partition) = self.send_partition_per_topic_cache.get(topic) {
             return Ok(*partition);
         }
+
         let available: Vec<i32> = partitions
             .iter()
             .filter(|known| known.leader.is_some())
@@ -229,6 +248,7 @@ impl DefaultEventHandler {
         if available.is_empty() {
             return Err(SendError::NoLeader(topic.to_owned()));
         }
+
         let chosen = available[self.rng.random_range(0..available.len())];
         self.send_partition_per_topic_cache.insert(topic.to_owned(), chosen);
         Ok(chosen)
@@ -245,9 +265,9 @@ impl DefaultEventHandler {
         let Some(producer) = self.producer_pool.get(broker) else {
             // Leaders without an address are left out of the metadata, and each refresh creates the
             // producers of all leaders.
-            let all = partitions.keys();
-            return all.map(|at| (at.clone(), SendError::NoLeader(at.0.clone()))).collect();
+            return without_leader(partitions);
         };
+
         let address = producer.broker().clone();
         match producer.produce(&request, correlation_id) {
             Ok(None) => Vec::new(),
@@ -262,22 +282,24 @@ impl DefaultEventHandler {
     ) -> ProduceRequest {
         let timestamp = self.environment.wall_millis();
         let mut topics: Vec<TopicProduceData> = Vec::new();
-        for ((topic, partition), messages) in partitions {
+        for (TopicAndPartition { topic, partition }, messages) in partitions {
             let mut batch = BatchBuilder::new(Vec::new());
             for message in messages {
                 batch.append(timestamp, message.key.as_deref(), Some(&message.message), &[]);
             }
             let records = Some(batch.seal(NOT_IDEMPOTENT).into());
             let data = PartitionProduceData { index: *partition, records };
-            match topics.last_mut().filter(|last| last.name == *topic) {
-                Some(last) => last.partition_data.push(data),
-                None => topics.push(TopicProduceData {
+
+            match topics.last_mut() {
+                Some(last) if last.name == *topic => last.partition_data.push(data),
+                _ => topics.push(TopicProduceData {
                     name: topic.clone(),
                     partition_data: vec![data],
                     ..Default::default()
                 }),
             }
         }
+
         ProduceRequest {
             transactional_id: None,
             acks: self.config.request_required_acks,
@@ -297,6 +319,13 @@ fn topics_of(messages: &[KeyedMessage]) -> BTreeSet<String> {
     messages.iter().map(|message| message.topic.clone()).collect()
 }
 
+/// Fails all of these partitions, because they have no leader.
+fn without_leader(
+    partitions: &BTreeMap<TopicAndPartition, Vec<KeyedMessage>>,
+) -> Vec<(TopicAndPartition, SendError)> {
+    partitions.keys().map(|at| (at.clone(), SendError::NoLeader(at.topic.clone()))).collect()
+}
+
 /// The partitions with an error, and those that the response does not contain.
 fn failures(
     response: &ProduceResponse,
@@ -309,10 +338,10 @@ fn failures(
             codes.insert((topic.name.as_str(), partition.index), partition.error_code);
         }
     }
+
     let failure = |at: &TopicAndPartition| {
-        let topic = at.0.clone();
-        let partition = at.1;
-        let error = match codes.get(&(at.0.as_str(), partition)).copied() {
+        let TopicAndPartition { topic, partition } = at.clone();
+        let error = match codes.get(&(at.topic.as_str(), partition)).copied() {
             Some(code) if code.is_ok() => return None,
             Some(code) => SendError::Rejected { broker: broker.clone(), topic, partition, code },
             None => {

@@ -1,4 +1,5 @@
-//! [`Environment`]: time and sockets, so that tests can replace them. [`SystemEnvironment`] is the real implementation.
+//! [`Environment`]: time and sockets, so that tests can replace them. [`SystemEnvironment`] is the
+//! real implementation.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -73,6 +74,7 @@ impl Environment for SystemEnvironment {
         let address = addresses.next().ok_or_else(|| {
             io::Error::new(io::ErrorKind::NotFound, format!("no address found for {}", broker.host))
         })?;
+
         let socket = TcpStream::connect_timeout(&address, timeout)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(timeout))?;

@@ -89,7 +89,10 @@ pub enum SendError {
     #[error("topic {0} has no partition with a leader")]
     NoLeader(String),
     /// The partitioner returned a partition that does not exist.
-    #[error("partition {partition} does not exist: topic {topic} has the partitions 0 to {}", .partitions - 1)]
+    #[error(
+        "partition {partition} does not exist: topic {topic} has the partitions 0 to {}",
+        .partitions - 1
+    )]
     NoSuchPartition {
         /// The topic.
         topic: String,

@@ -39,7 +39,7 @@
 //! because 0.8 did not negotiate versions. Not implemented, because the incident does not need
 //! them: `producer.type=async`, compression, metrics, ZooKeeper.
 //!
-//! All random decisions depend on a seed, and time and sockets come from a [`Environment`], so
+//! All random decisions depend on a seed, and time and sockets come from an [`Environment`], so
 //! tests can run the incident in virtual time.
 //!
 //! ```no_run
@@ -49,7 +49,8 @@
 //! config.set("metadata.broker.list", "kafka1:9092,kafka2:9092,kafka3:9092")?;
 //! config.set("topic.metadata.refresh.interval.ms", "600000")?;
 //! let producer = Producer::builder(config).build()?;
-//! // Blocks until the message is acknowledged or has failed. That takes 10 s or more if a refresh asks a dead host.
+//! // Blocks until the message is acknowledged or has failed. That takes 10 s or more if a refresh
+//! // asks a dead host.
 //! producer.send(vec![KeyedMessage::new("quakes", "magnitude 5.3")])?;
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

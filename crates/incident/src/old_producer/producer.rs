@@ -58,6 +58,7 @@ impl ProducerBuilder {
     pub fn build(self) -> Result<Producer, ConfigError> {
         let Self { config, seed, environment, partitioner, on_refresh } = self;
         config.validate()?;
+
         let rng = SmallRng::seed_from_u64(seed);
         let handler = DefaultEventHandler::new(config, environment, partitioner, rng, on_refresh);
         Ok(Producer { event_handler: Mutex::new(Some(handler)) })

@@ -70,6 +70,7 @@ impl SyncProducer {
             allow_auto_topic_creation: true,
             ..Default::default()
         };
+
         let frame = self.do_send(&request, METADATA_VERSION, correlation_id, true)?;
         self.decode::<MetadataRequest>(frame.unwrap_or_default(), METADATA_VERSION, correlation_id)
     }
@@ -97,9 +98,12 @@ impl SyncProducer {
             broker: self.broker().clone(),
             source: Arc::new(error),
         })?;
-        let sent = self.channel.send(&frame);
-        let answered = sent
-            .and_then(|()| if read_response { self.channel.receive().map(Some) } else { Ok(None) });
+
+        let answered = match self.channel.send(&frame) {
+            Ok(()) if read_response => self.channel.receive().map(Some),
+            Ok(()) => Ok(None),
+            Err(error) => Err(error),
+        };
         answered.map_err(|error| {
             // The broker may still answer. Close the connection, so that the next request does not
             // get this response.
@@ -117,6 +121,7 @@ impl SyncProducer {
         let mut decoder = Decoder::new(frame);
         let outcome = decode_response_header(&mut decoder, R::API_KEY, version)
             .and_then(|answered| Ok((answered, R::Response::decode(&mut decoder, version)?)));
+
         let broker = self.broker().clone();
         match outcome {
             Ok((answered, response)) if answered == correlation_id => Ok(response),
