@@ -391,11 +391,11 @@ def milena():
     return cargo_build("MILENA", "milena", "-p", "milena-cli")
 
 
-@functools.cache
 def build_example(variable, name):
     return cargo_build(variable, f"examples/{name}", "-p", "milena-examples", "--example", name)
 
 
+@functools.cache
 def install(library):
     """Returns the command and the variables that start a service on this library."""
     home, sources = WORK / "libraries" / library, HERE / "frameworks"
