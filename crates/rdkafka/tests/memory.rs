@@ -184,14 +184,14 @@ impl Fixture {
                 consumer.assign(starts()).unwrap();
                 let control = consumer.control();
                 run(&mut || first_of(wait(consumer.poll())), &|id| {
-                    control.pause(&partition(id)).unwrap()
+                    control.pause(&partition(id)).unwrap();
                 });
             }
             ConsumerKind::Group => {
                 let mut member = self.member(setting);
                 let control = member.control();
                 run(&mut || first_of(wait(member.poll())), &|id| {
-                    control.pause(&partition(id)).unwrap()
+                    control.pause(&partition(id)).unwrap();
                 });
             }
             ConsumerKind::Stream => {

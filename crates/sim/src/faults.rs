@@ -164,7 +164,7 @@ impl Fault {
         note!(sim.trace, "fault: {self:?} for {lasts:?}");
         match self {
             Self::Kill { broker, is_abrupt } => {
-                down(sim, broker, Ending::Killed { is_abrupt }, lasts).await
+                down(sim, broker, Ending::Killed { is_abrupt }, lasts).await;
             }
             Self::Unplug { broker } => down(sim, broker, Ending::Unplugged, lasts).await,
             Self::PowerCut { broker } => down(sim, broker, Ending::PowerCut, lasts).await,

@@ -64,7 +64,7 @@ impl Stories {
             }),
             (["story", words @ ..], Some(family)) => family.stories.push(words.join(" ")),
             (["any", words @ ..], Some(family)) => {
-                family.any.extend(words.iter().map(ToString::to_string))
+                family.any.extend(words.iter().map(ToString::to_string));
             }
             (["values", names, json @ ..], _) => {
                 for name in names.split(',') {
@@ -187,7 +187,7 @@ fn choose_alternatives(value: &mut Value, random: &mut StdRng) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| choose_alternatives(item, random)),
         Value::Object(fields) => {
-            fields.values_mut().for_each(|field| choose_alternatives(field, random))
+            fields.values_mut().for_each(|field| choose_alternatives(field, random));
         }
         _ => {}
     }

@@ -135,7 +135,7 @@ impl Modules {
                         let inner = [&module[..], &[name.to_string()]].concat();
                         match rest.get(2) {
                             Some(TokenTree::Group(body)) if !is_test => {
-                                self.add(inner, &body.stream())
+                                self.add(inner, &body.stream());
                             }
                             _ if is_test => drop(self.tests.insert(inner)),
                             _ => {}

@@ -145,7 +145,7 @@ async fn hanging_transaction_is_found_and_aborted() -> anyhow::Result<()> {
     let find = "find-hanging --max-transaction-timeout 0s";
     assert!(run(find).is_empty(), "the coordinator knows the transaction");
     let forget = InterceptAction::change::<ListTransactionsRequest>(|response| {
-        response.transaction_states.clear()
+        response.transaction_states.clear();
     });
     let _guard = cluster.intercept(Intercept::on(ApiKey::ListTransactions), forget)?;
     assert!(run("find-hanging").is_empty(), "it is too young");

@@ -233,7 +233,7 @@ async fn security_41_certificate_gives_the_principal() -> TestResult {
         .await?;
         match principal {
             Some(principal) => {
-                assert!(error.to_string().contains(principal), "{principal}: {error}")
+                assert!(error.to_string().contains(principal), "{principal}: {error}");
             }
             None => assert_eq!(error.code(), None, "no request is answered: {error}"),
         }

@@ -57,7 +57,7 @@ impl RequestManager<()> for Recorder {
                 turn.client.retry(completion, response.error_code, turn.now);
             }
             outcome => {
-                log.completions.push((token, outcome.map(|response| response.controller_id)))
+                log.completions.push((token, outcome.map(|response| response.controller_id)));
             }
         }
     }

@@ -201,7 +201,7 @@ const GROUP_LOOPS: &[Loop] = &[
     }),
     ("cannot complete a heartbeat of group `g`", "COORDINATOR_LOAD_IN_PROGRESS", || {
         member(|world| {
-            world.refuse(ApiKey::Heartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ALWAYS)
+            world.refuse(ApiKey::Heartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ALWAYS);
         })
     }),
     ("cannot complete a heartbeat of group `g`", "COORDINATOR_LOAD_IN_PROGRESS", || {

@@ -87,7 +87,7 @@ impl Model {
         let progress = Rc::<RefCell<[Progress; 2]>>::default();
         let known = Rc::clone(&progress);
         let (peer, group) = broker(move |request, group| {
-            check_request(request, group, &mut known.borrow_mut(), style)
+            check_request(request, group, &mut known.borrow_mut(), style);
         });
         group.borrow_mut().heartbeat_interval_ms = heartbeat_interval;
         let application = Application { handle, style, may_be_fenced: one_in(3), progress };

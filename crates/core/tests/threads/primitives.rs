@@ -52,7 +52,7 @@ fn accumulator_28_pool_neither_loses_nor_invents_memory() {
             let pool = Arc::clone(&pool);
             let held = Rc::clone(&held);
             spawn(move || {
-                (0..2).filter_map(|_| reserve(&pool)).for_each(|memory| use_memory(memory, &held))
+                (0..2).filter_map(|_| reserve(&pool)).for_each(|memory| use_memory(memory, &held));
             });
         }
         let driver = Arc::clone(&pool);
@@ -113,7 +113,7 @@ fn each_call_gets_its_result_or_the_end_of_the_client() {
                 match if one_in(4) { cancel(call) } else { Some(wait(call)) } {
                     Some(Err(error)) if is_driver_lost => assert_eq!(error.kind(), ErrorKind::Bug),
                     Some(Err(error)) => {
-                        assert_eq!((error.kind(), number), (ErrorKind::Closed, None))
+                        assert_eq!((error.kind(), number), (ErrorKind::Closed, None));
                     }
                     Some(Ok(result)) => assert_eq!(Some(result), number),
                     None => {}

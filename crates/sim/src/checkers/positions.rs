@@ -131,7 +131,7 @@ impl<'a> Track<'a> {
                 self.seeks.push(start);
             }
             Step::AsksForCommitted => {
-                (self.shows_assignments, self.ownership.has_jumped) = (false, true)
+                (self.shows_assignments, self.ownership.has_jumped) = (false, true);
             }
             Step::Paused(is_paused) => self.is_paused = is_paused,
             Step::Returned(offset) => return self.read(offset),

@@ -486,7 +486,7 @@ impl<'a> Model<'a> {
         match std::mem::replace(&mut work.progress, Progress::Running) {
             Progress::Waiting => work.first_started_at = Some(event.at),
             Progress::FailedAt(at) => {
-                ensure(event.at >= at + rules.pause, "retried without its pause")?
+                ensure(event.at >= at + rules.pause, "retried without its pause")?;
             }
             Progress::UnavailableUntil(at) => ensure(event.at >= at, "retried without its pause")?,
             _ => return Err("called too often"),

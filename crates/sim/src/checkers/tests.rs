@@ -118,10 +118,10 @@ fn checker_finds_a_consumer_that_is_slow_after_a_failover() {
 #[test]
 fn checker_finds_changed_content() {
     finds("changed", |history| {
-        history.sent.get_mut(&record(1)).unwrap().content.digest = digest(2)
+        history.sent.get_mut(&record(1)).unwrap().content.digest = digest(2);
     });
     finds("changed", |history| {
-        history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5)
+        history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5);
     });
     finds("read but not committed", |history| history.read[1].content = (0, digest(2)));
 }

@@ -63,7 +63,7 @@ impl Control {
             match (call, self) {
                 (0, Self::Member(control)) => drop(control.commit_async()),
                 (0..=2, _) => {
-                    self.seek(program, partition, program.random_start(self.position(partition)))
+                    self.seek(program, partition, program.random_start(self.position(partition)));
                 }
                 _ => self.set_paused(program, partition, call == 3),
             }

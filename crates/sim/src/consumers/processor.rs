@@ -448,7 +448,7 @@ impl Service {
         let own = |partition: &TopicPartition| partition_of(&partition.topic, partition.partition);
         match event {
             ProcessorEvent::Assigned(partition) => {
-                self.program.begin(own(partition), Step::GotReader)
+                self.program.begin(own(partition), Step::GotReader);
             }
             ProcessorEvent::Polled(records) => self.receive(records),
             ProcessorEvent::Written(record, is_written) => self.note_write(record, is_written),
@@ -600,7 +600,7 @@ impl Service {
         if let (Some(database), Some(record)) = (plan.database, records.first()) {
             let answer = milena::dependency(self.query(database, record)).await;
             answer.inspect_err(|_| {
-                *self.blamed.lock() = only_record.filter(|_| database.blames_records)
+                *self.blamed.lock() = only_record.filter(|_| database.blames_records);
             })?;
         }
         *self.blamed.lock() = only_record;

@@ -32,7 +32,7 @@ impl Partitioner for RoundRobin {
             && self.recorder.sim.phase() == Phase::Running;
         let partition = match id.number % 7 {
             2 => None,
-            3 if is_wrong && turn % 2 == 0 => Some(-1),
+            3 if is_wrong && turn.is_multiple_of(2) => Some(-1),
             3 if is_wrong => i32::try_from(count).ok(),
             _ => i32::try_from(turn % count).ok(),
         };

@@ -42,7 +42,7 @@ impl ProducerRecorder {
     pub(super) fn note_queued(&self, record: RecordId, client: u32) {
         let order = self.update_machine(|machine| post_increment(&mut machine.queued));
         self.update_record(record, |sent| {
-            sent.queued = Some(Queued { at: self.sim.now(), client, order })
+            sent.queued = Some(Queued { at: self.sim.now(), client, order });
         });
     }
 
@@ -109,7 +109,7 @@ impl ProducerRecorder {
         let ended_at = self.sim.now();
         if ended_at > deadline {
             self.update_machine(|machine| {
-                machine.overruns.push(Overrun { call, deadline, ended_at })
+                machine.overruns.push(Overrun { call, deadline, ended_at });
             });
         }
     }

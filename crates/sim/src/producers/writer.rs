@@ -204,7 +204,7 @@ impl Writer {
                 self.session.note_refused(draft.id, error);
             }
             (None, Ok(_)) => {
-                recorder.report("not queued", format_args!("{:?} is acknowledged", draft.id))
+                recorder.report("not queued", format_args!("{:?} is acknowledged", draft.id));
             }
         }
     }

@@ -309,7 +309,7 @@ impl ScriptedReader {
             Absence::Busy => self.received().is_busy = true,
             Absence::Frozen => self.service.process.freeze(),
             Absence::CutOff => {
-                self.links().for_each(|(from, to)| self.program.sim.network.block(from, to))
+                self.links().for_each(|(from, to)| self.program.sim.network.block(from, to));
             }
             Absence::Stopped => self.service.stop(&self.program.sim).await?,
         }
@@ -323,7 +323,7 @@ impl ScriptedReader {
             Absence::Busy => self.received().is_busy = false,
             Absence::Frozen => self.service.process.resume(),
             Absence::CutOff => {
-                self.links().for_each(|(from, to)| self.program.sim.network.heal(from, to))
+                self.links().for_each(|(from, to)| self.program.sim.network.heal(from, to));
             }
             Absence::Stopped => self.service = self.program.start(),
         }

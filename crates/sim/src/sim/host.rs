@@ -195,9 +195,9 @@ impl Host {
         for entry in self.disk.list(dir)? {
             let path = dir.join(&entry.name);
             if entry.is_dir {
-                self.disk.remove_dir_all(&path)?
+                self.disk.remove_dir_all(&path)?;
             } else {
-                self.disk.remove_file(&path)?
+                self.disk.remove_file(&path)?;
             }
         }
         self.disk.sync_dir(dir)

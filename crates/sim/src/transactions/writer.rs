@@ -107,7 +107,7 @@ pub(super) async fn run(
     match (committing, &closed) {
         (Some(attempt), Some(Ok(()))) => attempt.note_result(true),
         (Some(attempt), Some(Err(error))) if error.kind() == ErrorKind::Aborted => {
-            attempt.note_result(false)
+            attempt.note_result(false);
         }
         _ => {}
     }

@@ -120,7 +120,7 @@ fn log_37_invalid_batches_are_rejected_and_not_written() {
         (
             "both wrong",
             tampered(&good.bytes(), |header| {
-                (header.record_count, header.last_offset_delta) = (4, 3)
+                (header.record_count, header.last_offset_delta) = (4, 3);
             }),
             ErrorKind::InvalidRecord,
         ),

@@ -421,7 +421,7 @@ impl Model {
             Action::Clean => {
                 // Several small segments become one.
                 log.set_config(changed(compacted_with_retention(), |config| {
-                    config.segment_bytes = 2_000
+                    config.segment_bytes = 2_000;
                 }));
                 clean(log, self.now_ms)?;
                 log.set_config(compacted_with_retention());

@@ -771,7 +771,7 @@ fn log_34_failed_sync_of_the_volume_writes_no_marker() {
     // Only the syncs for the logs fail, and those of the checkpoints and the marker would work.
     let switch = disk.clone();
     disk.on_operation(move |_, path| {
-        switch.fail_syncs(path.ends_with(".lock") || path.iter().count() > 2)
+        switch.fail_syncs(path.ends_with(".lock") || path.iter().count() > 2);
     });
     assert!(manager.shutdown().is_err());
     assert!(!milena_storage::fs::FileSystem::exists(&disk, Path::new("data/.kafka_cleanshutdown")));

@@ -24,7 +24,7 @@ async fn embedded() -> Result<EmbeddedCluster> {
     let builder = EmbeddedCluster::builder().session_timeout(Duration::from_secs(20));
     Ok(builder
         .configure(|config| {
-            AUTHORIZER.iter().for_each(|(name, value)| config.set(name, value).expect(name))
+            AUTHORIZER.iter().for_each(|(name, value)| config.set(name, value).expect(name));
         })
         .start()
         .await?)

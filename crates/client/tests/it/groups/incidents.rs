@@ -281,7 +281,7 @@ async fn processor_28_shutdown_leaves_the_group_without_repeating_its_last_commi
                     .await?;
             }
             Kind::Batches => {
-                consumer.process_batches().run_until(handled.notified(), |_| handle()).await?
+                consumer.process_batches().run_until(handled.notified(), |_| handle()).await?;
             }
         }
 

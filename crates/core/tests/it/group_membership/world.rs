@@ -354,7 +354,7 @@ impl Member {
                 }
                 match &event {
                     RebalanceEvent::Assigned(partitions) => {
-                        self.owned.extend(partitions.iter().cloned())
+                        self.owned.extend(partitions.iter().cloned());
                     }
                     RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions) => {
                         self.owned.retain(|owned| !partitions.contains(owned));

@@ -565,7 +565,7 @@ fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
                 let result = delivery.result();
                 match &result {
                     Some(result) => {
-                        assert!(age >= timeout, "seed {seed}: {result:?} after {age:?}")
+                        assert!(age >= timeout, "seed {seed}: {result:?} after {age:?}");
                     }
                     None => assert!(
                         age <= timeout + timeout / 50,

@@ -119,7 +119,7 @@ fn accumulator_67_only_invalid_records_fail() {
             match outcome {
                 Ok(placed) => assert_eq!(log[placed.offset.expect("known") as usize - 1], value(n)),
                 Err(error) => {
-                    assert!(!is_valid(&n) && matches!(error, ProduceError::InvalidRecord { .. }))
+                    assert!(!is_valid(&n) && matches!(error, ProduceError::InvalidRecord { .. }));
                 }
             }
         }

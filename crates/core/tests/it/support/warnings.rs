@@ -16,7 +16,7 @@ pub fn subscribe(subscriber: impl Subscriber + Send + Sync) -> DefaultGuard {
     // With a second subscriber, `tracing` asks each time.
     static SECOND: Once = Once::new();
     SECOND.call_once(|| {
-        tracing::subscriber::set_global_default(Silent).expect("the only global subscriber")
+        tracing::subscriber::set_global_default(Silent).expect("the only global subscriber");
     });
     tracing::subscriber::set_default(subscriber)
 }

@@ -266,13 +266,13 @@ impl Dice {
         let keyword = self.pick(&keywords.keys().cloned().collect::<Vec<_>>());
         match (self.below(4), &*keyword, &mut keywords[&keyword]) {
             (1.., "anyOf" | "oneOf" | "allOf" | "items", Value::Array(parts)) => {
-                self.change(&mut parts[0])
+                self.change(&mut parts[0]);
             }
             (1.., "properties" | "patternProperties", Value::Object(parts)) => {
                 parts.values_mut().for_each(|part| self.change(part));
             }
             (1.., "not" | "items" | "additionalProperties" | "contains" | "if", part) => {
-                self.change(part)
+                self.change(part);
             }
             (0 | 1, ..) => drop(keywords.remove(&keyword)),
             _ => keywords.extend([self.keyword(1)].map(|(name, value)| (name.to_owned(), value))),

@@ -117,7 +117,7 @@ async fn apply(
         }
         Given::ShareGroup => drop(admin.alter_share_group_offsets(id, offsets(0)).await?.all()?),
         Given::Committed(offset) => {
-            drop(admin.alter_group_offsets(id, offsets(offset)).await?.all()?)
+            admin.alter_group_offsets(id, offsets(offset)).await?.all()?;
         }
         Given::OpenTransaction => leave_transaction_open(cluster, id, None).await?,
         Given::PendingOffsets => {

@@ -201,7 +201,7 @@ impl<'a> WorldRun<'a> {
                 self.program(0)?.write(&format!("stall {}\n", duration.as_millis()));
             }
             Step::SetTopicConfig(key, value) => {
-                cluster.set_topic_config(&self.topic, key, value)?
+                cluster.set_topic_config(&self.topic, key, value)?;
             }
             Step::MovePartitions => {
                 self.partition_moves += 1;

@@ -39,7 +39,7 @@ pub(crate) async fn run(bootstrap: &str, topic: &str, group: &str, protocol: &st
         let before = generation();
         match control.commit_offsets([(topic_partition, records.next_offset)]).await {
             Ok(()) => {
-                println!("committed {before} {} {partition} {}", generation(), records.next_offset)
+                println!("committed {before} {} {partition} {}", generation(), records.next_offset);
             }
             Err(error) => eprintln!("not committed: {error}"),
         }

@@ -73,7 +73,7 @@ fn retry(call: impl Fn() -> KafkaResult<()>) -> KafkaResult<()> {
             Err(KafkaError::Transaction(error)) if error.is_retriable() => eprintln!("{error}"),
             // rdkafka flushes before it commits.
             Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut)) => {
-                eprintln!("the flush timed out")
+                eprintln!("the flush timed out");
             }
             result => return result,
         }
@@ -87,7 +87,7 @@ fn send(
     loop {
         match producer.send(record) {
             Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), unsent)) => {
-                record = unsent
+                record = unsent;
             }
             result => return result.map_err(|(error, _)| error),
         }

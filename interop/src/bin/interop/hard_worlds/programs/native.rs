@@ -68,7 +68,7 @@ async fn report_deliveries(mut deliveries: UnboundedReceiver<(usize, Delivery)>)
         match delivery.await {
             Ok(_) => report("ok", &numbers, ""),
             Err(error) => {
-                report(if error.maybe_written() { "failed" } else { "refused" }, &numbers, error)
+                report(if error.maybe_written() { "failed" } else { "refused" }, &numbers, error);
             }
         }
     }
@@ -87,7 +87,7 @@ async fn retry<T>(mut call: impl AsyncFnMut() -> milena::Result<T>) -> milena::R
     loop {
         match call().await {
             Err(error) if error.kind() == ErrorKind::Timeout && !error.is_fatal() => {
-                eprintln!("{error}")
+                eprintln!("{error}");
             }
             result => return result,
         }
