@@ -21,28 +21,38 @@ pub(crate) static CLIENTS: LazyRuntime = LazyRuntime::new("milena-rdkafka");
 /// A tokio runtime on a thread that starts at its first use.
 pub(crate) struct LazyRuntime {
     name: &'static str,
-    handle: Mutex<Option<(Handle, Process)>>,
+    running: Mutex<Option<RunningRuntime>>,
+}
+
+struct RunningRuntime {
+    handle: Handle,
+    /// The process that has started the thread.
+    process: Process,
 }
 
 impl LazyRuntime {
     pub(crate) const fn new(name: &'static str) -> Self {
-        Self { name, handle: Mutex::new(None) }
+        Self { name, running: Mutex::new(None) }
     }
 
     pub(crate) fn handle(&self) -> KafkaResult<Handle> {
-        match &mut *self.handle.lock() {
-            // The child of a fork needs its own thread.
-            Some((handle, process)) if !process.is_forked() => Ok(handle.clone()),
-            empty => Ok(empty
-                .insert((self.start().map_err(KafkaError::creation)?, Process::default()))
-                .0
-                .clone()),
+        let mut running = self.running.lock();
+        // The child of a fork needs its own thread.
+        if let Some(RunningRuntime { handle, process }) = &*running
+            && !process.is_forked()
+        {
+            return Ok(handle.clone());
         }
+
+        let handle = self.start().map_err(KafkaError::creation)?;
+        *running = Some(RunningRuntime { handle: handle.clone(), process: Process::default() });
+        Ok(handle)
     }
 
     fn start(&self) -> io::Result<Handle> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
+
         thread::Builder::new()
             .name(self.name.to_owned())
             .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
@@ -75,6 +85,7 @@ impl ExitDelay {
     pub(crate) fn new() -> Self {
         static HOOK: Once = Once::new();
         HOOK.call_once(|| _ = atexit(wait_before_exit));
+
         EXIT_DELAYS.fetch_add(1, Ordering::AcqRel);
         Self(())
     }

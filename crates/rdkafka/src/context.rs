@@ -1,4 +1,5 @@
-//! [`ClientContext`]: the callbacks that all clients have, and their types. They are re-exported under the same paths as in rdkafka.
+//! [`ClientContext`]: the callbacks that all clients have, and their types. They are re-exported
+//! under the same paths as in rdkafka.
 
 use std::error::Error;
 
@@ -35,7 +36,9 @@ pub trait ClientContext: Send + Sync {
 
     /// Receives the statistics as JSON. By default, passes them to [`stats`](Self::stats).
     fn stats_raw(&self, json: &[u8]) {
-        serde_json::from_slice(json).into_iter().for_each(|statistics| self.stats(statistics));
+        if let Ok(statistics) = serde_json::from_slice(json) {
+            self.stats(statistics);
+        }
     }
 
     /// Receives an error that belongs to no call. By default, logs it.

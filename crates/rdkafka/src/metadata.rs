@@ -107,6 +107,7 @@ impl Metadata {
                 code: topic.error_code,
             }
         });
+
         Self {
             brokers: response.brokers.into_iter().map(MetadataBroker).collect(),
             topics: topics.collect(),

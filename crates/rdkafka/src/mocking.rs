@@ -55,12 +55,14 @@ impl MockMetadata {
         for broker in &mut response.brokers {
             broker.rack = self.racks.get(&broker.node_id).cloned();
         }
+
         for topic in &mut response.topics {
             let name = topic.name.as_deref().unwrap_or_default();
             if let Some(code) = self.topic_errors.get(name).filter(|code| !code.is_ok()) {
                 topic.error_code = *code;
                 topic.partitions = Vec::new();
             }
+
             for partition in &mut topic.partitions {
                 if self.leaderless.contains(&TopicPartition::new(name, partition.partition_index)) {
                     partition.error_code = ErrorCode::LEADER_NOT_AVAILABLE;
@@ -71,10 +73,17 @@ impl MockMetadata {
     }
 }
 
+/// The versions of an API that the brokers offer. With a negative `max`, the API is not offered.
+#[derive(Clone, Copy)]
+struct OfferedVersions {
+    min: i16,
+    max: i16,
+}
+
 pub(crate) struct MockBrokers {
     faults: Mutex<BTreeMap<MockFault, Vec<FaultGuard>>>,
     metadata: Mutex<MockMetadata>,
-    versions: Mutex<BTreeMap<i16, (i16, i16)>>,
+    versions: Mutex<BTreeMap<i16, OfferedVersions>>,
     pub(crate) cluster: EmbeddedCluster,
     runtime: Handle,
 }
@@ -92,6 +101,7 @@ impl MockBrokers {
                 config.set(name, value).expect("the broker has these settings");
             }
         });
+
         let runtime = BROKERS.handle()?;
         let cluster = run(&runtime, builder.runtime(runtime.clone()).start())?;
         Ok(Arc::new(Self {
@@ -111,6 +121,7 @@ impl MockBrokers {
     fn change_metadata(&self, change: impl FnOnce(&mut MockMetadata)) -> KafkaResult<()> {
         let mut metadata = self.metadata.lock();
         change(&mut metadata);
+
         let changed = metadata.clone();
         let action =
             InterceptAction::change::<MetadataRequest>(move |response| changed.apply(response));
@@ -140,24 +151,25 @@ impl MockBrokers {
             .copied()
             .chain(isr().into_iter().filter(|id| !first.contains(id)))
             .collect();
+
         self.call(async |admin| {
             admin.alter_partition_reassignments([(name.clone(), Some(replicas))]).await?.one()
         })?;
-        run(
-            &self.runtime,
-            self.cluster.wait("the new replica", |_| first.iter().all(|id| isr().contains(id))),
-        )
+
+        let in_sync =
+            self.cluster.wait("the new replica", |_| first.iter().all(|id| isr().contains(id)));
+        run(&self.runtime, in_sync)
     }
 
     fn move_leader(&self, name: &TopicPartition, leader: i32) -> KafkaResult<()> {
+        // A preferred election chooses the first replica.
         self.add_replicas(name, &[leader])?;
         self.call(async |admin| {
             admin.elect_leaders(ElectionType::Preferred, [name.clone()]).await?.one()
         })?;
-        run(
-            &self.runtime,
-            self.cluster.wait("the new leader", |_| self.leader_of(name) == Ok(leader)),
-        )
+
+        let elected = self.cluster.wait("the new leader", |_| self.leader_of(name) == Ok(leader));
+        run(&self.runtime, elected)
     }
 
     fn replace_fault(
@@ -228,12 +240,12 @@ impl<C: ClientContext> MockCluster<'_, C> {
                 RDKafkaRespErr::RD_KAFKA_RESP_ERR__TRANSPORT => InterceptAction::disconnect(),
                 _ => InterceptAction::error(ErrorCode(*error as i16)),
             };
-            self.0
-                .cluster
-                .intercept(Intercept::on(ApiKey::from_i16(api.into())?).times(1), action)
-                .ok()
+            let intercept = Intercept::on(ApiKey::from_i16(api.into())?).times(1);
+            self.0.cluster.intercept(intercept, action).ok()
         });
+
         self.0.faults.lock().entry(MockFault::Requests(api.into())).or_default().extend(guards);
+
         // Only the oldest matching intercept applies. Reinstall the one that rewrites all metadata,
         // so that it does not hide the new ones.
         _ = self.0.change_metadata(|_| ());
@@ -259,16 +271,20 @@ impl<C: ClientContext> MockCluster<'_, C> {
         min: Option<i16>,
         max: Option<i16>,
     ) -> KafkaResult<()> {
-        self.0.versions.lock().insert(api.into(), (min.unwrap_or(0), max.unwrap_or(-1)));
+        let offered = OfferedVersions { min: min.unwrap_or(0), max: max.unwrap_or(-1) };
+        self.0.versions.lock().insert(api.into(), offered);
+
         let versions = self.0.versions.lock().clone();
         let action = InterceptAction::change::<ApiVersionsRequest>(move |response| {
             response.api_keys.retain_mut(|api| {
-                if let Some(range) = versions.get(&api.api_key) {
-                    (api.min_version, api.max_version) = *range;
+                if let Some(offered) = versions.get(&api.api_key) {
+                    api.min_version = offered.min;
+                    api.max_version = offered.max;
                 }
                 api.max_version >= 0
             });
         });
+
         self.0.replace_fault(MockFault::Versions, |cluster| {
             cluster.intercept(Intercept::on(ApiKey::ApiVersions), action)
         })
@@ -282,13 +298,16 @@ impl<C: ClientContext> MockCluster<'_, C> {
         broker: Option<i32>,
     ) -> KafkaResult<()> {
         let name = TopicPartition::new(topic, partition);
+
         match broker {
             Some(leader) => self.0.move_leader(&name, leader)?,
+            // This only checks that the partition exists.
             None => _ = self.0.leader_of(&name)?,
         }
-        self.0
-            .cluster
-            .mock_partition(topic, partition, |mocked| mocked.is_leaderless = broker.is_none());
+
+        let cluster = &self.0.cluster;
+        cluster.mock_partition(topic, partition, |mocked| mocked.is_leaderless = broker.is_none());
+
         self.0.change_metadata(|metadata| {
             if broker.is_none() {
                 metadata.leaderless.insert(name);
@@ -309,9 +328,12 @@ impl<C: ClientContext> MockCluster<'_, C> {
 
     /// Starts a broker again, or all for the id −1.
     pub fn broker_up(&self, broker: i32) -> KafkaResult<()> {
-        let mut down =
-            self.0.select(broker).into_iter().filter(|id| !self.0.cluster.running().contains(id));
-        down.try_for_each(|id| run(&self.0.runtime, self.0.cluster.restart(id)))
+        for id in self.0.select(broker) {
+            if !self.0.cluster.running().contains(&id) {
+                run(&self.0.runtime, self.0.cluster.restart(id))?;
+            }
+        }
+        Ok(())
     }
 
     /// Delays the traffic of a broker, or of all for the id −1.
@@ -325,6 +347,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
     pub fn partition_follower(&self, topic: &str, partition: i32, broker: i32) -> KafkaResult<()> {
         let name = TopicPartition::new(topic, partition);
         let leader = self.0.leader_of(&name)?;
+
         let follower = (broker != -1).then_some(broker);
         if follower.is_some_and(|id| id != leader) {
             self.0.add_replicas(&name, &[leader, broker])?;
@@ -355,6 +378,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
         if broker != -1 && !self.0.cluster.broker_ids().contains(&broker) {
             return Err(KafkaError::MockCluster(RDKafkaErrorCode::BrokerNotAvailable));
         }
+
         let racks = self.0.select(broker).into_iter().map(|id| (id, rack.to_owned()));
         self.0.change_metadata(|metadata| metadata.racks.extend(racks))
     }
@@ -368,19 +392,20 @@ impl<C: ClientContext> MockCluster<'_, C> {
                 ("__transaction_state", CoordinatorType::Transaction, id)
             }
         };
+
         // Kafka chooses the partition with Java's `String.hashCode`.
         let hash = id
             .encode_utf16()
             .fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+
         // Looking up a coordinator makes the cluster create the internal topic.
         let target = Target::Coordinator(CoordinatorKey { coordinator_type, id: id.into() });
         let metadata = self.0.call(async |admin| {
             admin.send_request(target, metadata_request(Some(vec![topic.to_owned()]))).await
         })?;
+
         let count = metadata.topics.first().map_or(0, |topic| topic.partitions.len()).max(1);
-        self.0.move_leader(
-            &TopicPartition::new(topic, hash.checked_abs().unwrap_or(0) % count as i32),
-            broker,
-        )
+        let partition = hash.checked_abs().unwrap_or(0) % count as i32;
+        self.0.move_leader(&TopicPartition::new(topic, partition), broker)
     }
 }

@@ -31,10 +31,12 @@ impl Waiters {
         if self.wakers.iter().rev().take(DUPLICATE_SEARCH).any(|known| known.will_wake(waker)) {
             return Vec::new();
         }
+
         let is_due = self.wakers.len() >= DUPLICATE_SEARCH && {
             let now = clock();
             now.duration_since(*self.crowded_at.get_or_insert(now)) >= CROWDED_TIMEOUT
         };
+
         let removed = if is_due { std::mem::take(self).wakers } else { Vec::new() };
         self.wakers.push(waker.clone());
         removed
@@ -53,6 +55,7 @@ impl Notifier {
     pub(crate) fn notify(&self) {
         self.is_notified.store(true, Ordering::SeqCst);
         self.wake_waiters();
+
         let callback = self.callback.lock().clone();
         if let Some(callback) = callback {
             callback();
@@ -91,11 +94,13 @@ impl Notifier {
         cx: &Context<'_>,
         mut attempt: impl FnMut() -> Option<T>,
     ) -> Poll<T> {
-        let result = attempt().or_else(|| {
-            self.register(cx);
-            attempt()
-        });
-        result.map_or(Poll::Pending, Poll::Ready)
+        if let Some(result) = attempt() {
+            return Poll::Ready(result);
+        }
+
+        // Try again, because a notification just before the registration has woken nothing.
+        self.register(cx);
+        attempt().map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Repeats `attempt` after each notification, until it has a result or the deadline has passed.
@@ -140,14 +145,17 @@ pub(crate) fn block_on<F: Future>(deadline: Option<Instant>, future: F) -> Optio
     thread_local!(static WAKER: Arc<ThreadWaker> = ThreadWaker::new());
     let thread = WAKER.try_with(Arc::clone).unwrap_or_else(|_| ThreadWaker::new());
     let waker = Waker::from(Arc::clone(&thread));
+
     // Turn off tokio's cooperative scheduling. The calling task may have used up its budget, and
     // tokio cannot renew it while this blocks.
     let mut future = pin!(tokio::task::unconstrained(future));
+
     loop {
         let wakes = thread.wakes.load(Ordering::SeqCst);
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return Some(output);
         }
+
         match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
             Some(left) if left.is_zero() => return None,
             _ if thread.wakes.load(Ordering::SeqCst) != wakes => {}

@@ -43,8 +43,10 @@ pub enum Offset {
 impl Offset {
     /// Converts librdkafka's number.
     pub fn from_raw(raw: i64) -> Self {
-        let plain = if raw <= TAIL { Self::OffsetTail(TAIL - raw) } else { Self::Offset(raw) };
-        NAMED_OFFSETS.iter().find(|named| named.0 == raw).map_or(plain, |named| named.1)
+        if let Some(&(_, named)) = NAMED_OFFSETS.iter().find(|(number, _)| *number == raw) {
+            return named;
+        }
+        if raw <= TAIL { Self::OffsetTail(TAIL - raw) } else { Self::Offset(raw) }
     }
 
     /// Returns librdkafka's number. None for a negative offset, and for a tail of zero records.
@@ -52,7 +54,7 @@ impl Offset {
         match self {
             Self::Offset(offset @ 0..) => Some(offset),
             Self::OffsetTail(count @ 1..) => TAIL.checked_sub(count),
-            _ => NAMED_OFFSETS.iter().find(|named| named.1 == self).map(|named| named.0),
+            _ => NAMED_OFFSETS.iter().find(|(_, named)| *named == self).map(|(number, _)| *number),
         }
     }
 
@@ -139,18 +141,12 @@ impl PartialEq for TopicPartitionListElem<'_> {
 
 impl fmt::Debug for TopicPartitionListElem<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fields: [(_, &dyn fmt::Debug); 5] = [
-            ("topic", &self.topic()),
-            ("partition", &self.partition()),
-            ("offset", &self.offset()),
-            ("metadata", &self.metadata),
-            ("error", &self.error()),
-        ];
-        fields
-            .iter()
-            .fold(&mut f.debug_struct("TopicPartitionListElem"), |out, (name, value)| {
-                out.field(name, value)
-            })
+        f.debug_struct("TopicPartitionListElem")
+            .field("topic", &self.topic())
+            .field("partition", &self.partition())
+            .field("offset", &self.offset())
+            .field("metadata", &self.metadata)
+            .field("error", &self.error())
             .finish()
     }
 }
@@ -176,9 +172,10 @@ impl TopicPartitionList {
     /// Converts a map. Fails if an offset is negative.
     pub fn from_topic_map(map: &HashMap<(String, i32), Offset>) -> KafkaResult<Self> {
         let mut list = Self::new();
-        map.iter()
-            .try_for_each(|((topic, id), offset)| list.add_partition_offset(topic, *id, *offset))
-            .map(|()| list)
+        for ((topic, id), offset) in map {
+            list.add_partition_offset(topic, *id, *offset)?;
+        }
+        Ok(list)
     }
 
     /// Returns the number of partitions.
@@ -289,12 +286,10 @@ impl TopicPartitionList {
 
     /// Returns the offsets that are numbers. A commit skips the others.
     pub(crate) fn to_commit(&self) -> OffsetsByPartition {
-        let numbered = self.elements().into_iter().filter_map(|element| match element.offset() {
-            Offset::Offset(offset) => Some((
-                element.partition.clone(),
-                OffsetAndMetadata::from(offset).metadata(element.metadata()),
-            )),
-            _ => None,
+        let numbered = self.elements().into_iter().filter_map(|element| {
+            let Offset::Offset(offset) = element.offset() else { return None };
+            let offset = OffsetAndMetadata::from(offset).metadata(element.metadata());
+            Some((element.partition.clone(), offset))
         });
         numbered.collect()
     }
@@ -329,11 +324,11 @@ impl Clone for TopicPartitionList {
 impl PartialEq for TopicPartitionList {
     /// Ignores the order.
     fn eq(&self, other: &Self) -> bool {
-        let mut both = [self.elements(), other.elements()];
-        for elements in &mut both {
-            elements.sort_by_key(|element| element.partition);
-        }
-        both[0] == both[1]
+        let mut ours = self.elements();
+        let mut theirs = other.elements();
+        ours.sort_by_key(|element| element.partition);
+        theirs.sort_by_key(|element| element.partition);
+        ours == theirs
     }
 }
 

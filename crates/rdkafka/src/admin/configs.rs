@@ -73,6 +73,7 @@ impl ConfigEntry {
             milena::admin::ConfigSource::Default => ConfigSource::Default,
             _ => ConfigSource::Unknown,
         };
+
         Self {
             name: entry.name,
             value: entry.value,
@@ -121,22 +122,29 @@ impl<'a> AlterConfig<'a> {
         self
     }
 
-    pub(super) fn convert(&self) -> (OwnedResourceSpecifier, Target, AlterConfigsResource) {
+    pub(super) fn convert(&self) -> ConfigChange {
         // The numbers are those of Kafka's `ConfigResource.Type`.
         let (target, resource_type, resource_name) = match self.specifier {
             ResourceSpecifier::Topic(name) => (Target::Controller, 2, name.to_owned()),
             ResourceSpecifier::Broker(id) => (Target::Node(id), 4, id.to_string()),
             ResourceSpecifier::Group(id) => (Target::Controller, 32, id.to_owned()),
         };
+
         let configs = self
             .entries
             .iter()
             .map(|(&name, &value)| AlterableConfig { name: name.into(), value: Some(value.into()) })
             .collect();
-        (
-            self.specifier.convert().0,
-            target,
-            AlterConfigsResource { resource_type, resource_name, configs },
-        )
+
+        let (specifier, _) = self.specifier.convert();
+        let resource = AlterConfigsResource { resource_type, resource_name, configs };
+        ConfigChange { specifier, target, resource }
     }
+}
+
+/// The new settings of one resource, and the broker that must get them.
+pub(super) struct ConfigChange {
+    pub(super) specifier: OwnedResourceSpecifier,
+    pub(super) target: Target,
+    pub(super) resource: AlterConfigsResource,
 }

@@ -3,11 +3,12 @@
 mod configs;
 mod topics;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use configs::ConfigChange;
 pub use configs::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, OwnedResourceSpecifier,
     ResourceSpecifier,
@@ -83,12 +84,8 @@ impl FromClientConfig for AdminClient<DefaultClientContext> {
 
 impl<C: ClientContext> FromClientConfigAndContext<C> for AdminClient<C> {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        let client = Client::new(
-            config,
-            config.create_native_config()?,
-            RDKafkaType::RD_KAFKA_PRODUCER,
-            context,
-        )?;
+        let properties = config.create_native_config()?;
+        let client = Client::new(config, properties, RDKafkaType::RD_KAFKA_PRODUCER, context)?;
         client.native.admin().map_err(KafkaError::creation)?;
         Ok(Self(Arc::new(client)))
     }
@@ -114,11 +111,11 @@ impl AdminTask {
         &self,
         request: AdminRequest<PerItem<K, T>, O>,
     ) -> milena::Result<Vec<(K, Result<T, RDKafkaErrorCode>)>> {
-        let items =
-            request.timeout(self.timeout).await?.into_iter().map(|(key, result)| match result {
-                Err(error) if error.code().is_none() => Err(error),
-                result => Ok((key, result.map_err(|error| self.events.explain(error)))),
-            });
+        let results = request.timeout(self.timeout).await?;
+        let items = results.into_iter().map(|(key, result)| match result {
+            Err(error) if error.code().is_none() => Err(error),
+            result => Ok((key, result.map_err(|error| self.events.explain(error)))),
+        });
         items.collect()
     }
 
@@ -128,8 +125,47 @@ impl AdminTask {
     ) -> milena::Result<Vec<TopicResult>> {
         Ok(self.items(request).await?.into_iter().map(by_key).collect())
     }
+
+    async fn delete_records(&self, list: TopicPartitionList) -> milena::Result<TopicPartitionList> {
+        let topics: BTreeSet<_> = list.partitions().map(|name| name.topic.to_string()).collect();
+        let topics = Vec::from_iter(topics);
+        let metadata = lookups::metadata(&self.admin, Some(topics)).timeout(self.timeout).await?;
+
+        // Leave out the partitions that do not exist, because Milena would wait for them.
+        let existing: Vec<_> = list
+            .offsets()
+            .filter(|(name, _)| !lookups::lacks_partition(&metadata, name))
+            .filter_map(|(name, offset)| Some((name.clone(), offset.to_raw()?)))
+            .collect();
+        let results = BTreeMap::from_iter(self.items(self.admin.delete_records(existing)).await?);
+
+        list.update(|name, value| {
+            let result =
+                results.get(name).copied().unwrap_or(Err(RDKafkaErrorCode::UnknownPartition));
+            value.offset = Offset::or_invalid(result.ok());
+            value.error = result.err();
+        });
+        Ok(list)
+    }
+
+    async fn alter_config(&self, change: ConfigChange) -> milena::Result<AlterConfigsResult> {
+        let ConfigChange { specifier, target, resource } = change;
+        let request = Versioned::new(AlterConfigsRequest {
+            resources: vec![resource],
+            validate_only: self.validate_only,
+        });
+        let response = self.admin.send_request(target, request).timeout(self.timeout).await?;
+
+        let refusal = response.responses.into_iter().find(|result| !result.error_code.is_ok());
+        let Some(refusal) = refusal else { return Ok(Ok(specifier)) };
+
+        let code = RDKafkaRespErr::of(refusal.error_code.0).into();
+        let error = RDKafkaError::new(code, refusal.error_message.unwrap_or_default());
+        Ok(Err((specifier, self.events.explain(error))))
+    }
 }
 
+/// Converts the result of an item to rdkafka's form, which has the key instead of a value.
 fn by_key<K, T>(
     (key, result): (K, Result<T, RDKafkaErrorCode>),
 ) -> Result<K, (K, RDKafkaErrorCode)> {
@@ -151,21 +187,18 @@ impl<C: ClientContext> AdminClient<C> {
         topics: I,
         options: &AdminOptions,
     ) -> impl Future<Output = KafkaResult<Vec<TopicResult>>> + use<C, I> {
-        self.run(
-            topics.into_iter().map(NewTopic::convert).collect(),
-            options,
-            |task, topics: Vec<_>| {
-                Box::pin(async move {
-                    let request = task.admin.create_topics(topics);
-                    task.names(if task.validate_only {
-                        request.validate_only(true)
-                    } else {
-                        request.wait_for_leaders()
-                    })
-                    .await
-                })
-            },
-        )
+        let topics = topics.into_iter().map(NewTopic::convert).collect();
+        self.run(topics, options, |task, topics: Vec<_>| {
+            Box::pin(async move {
+                let request = task.admin.create_topics(topics);
+                let request = if task.validate_only {
+                    request.validate_only(true)
+                } else {
+                    request.wait_for_leaders()
+                };
+                task.names(request).await
+            })
+        })
     }
 
     /// Deletes topics.
@@ -196,18 +229,13 @@ impl<C: ClientContext> AdminClient<C> {
         partitions: I,
         options: &AdminOptions,
     ) -> impl Future<Output = KafkaResult<Vec<TopicResult>>> + use<C, I> {
-        self.run(
-            partitions.into_iter().map(NewPartitions::convert).collect(),
-            options,
-            |task, topics: Vec<_>| {
-                Box::pin(async move {
-                    task.names(
-                        task.admin.create_partitions(topics).validate_only(task.validate_only),
-                    )
-                    .await
-                })
-            },
-        )
+        let topics = partitions.into_iter().map(NewPartitions::convert).collect();
+        self.run(topics, options, |task, topics: Vec<_>| {
+            Box::pin(async move {
+                let request = task.admin.create_partitions(topics);
+                task.names(request.validate_only(task.validate_only)).await
+            })
+        })
     }
 
     /// Deletes the records before these offsets. Returns the new first offset or the error of each
@@ -218,31 +246,7 @@ impl<C: ClientContext> AdminClient<C> {
         options: &AdminOptions,
     ) -> impl Future<Output = KafkaResult<TopicPartitionList>> + use<C> {
         self.run(Ok(offsets.clone()), options, |task, list| {
-            Box::pin(async move {
-                let topics = Vec::from_iter(
-                    list.partitions()
-                        .map(|name| name.topic.to_string())
-                        .collect::<std::collections::BTreeSet<_>>(),
-                );
-                let metadata =
-                    lookups::metadata(&task.admin, Some(topics)).timeout(task.timeout).await?;
-                let existing: Vec<_> = list
-                    .offsets()
-                    .filter(|(name, _)| !lookups::lacks_partition(&metadata, name))
-                    .filter_map(|(name, offset)| Some((name.clone(), offset.to_raw()?)))
-                    .collect();
-                let results =
-                    BTreeMap::from_iter(task.items(task.admin.delete_records(existing)).await?);
-                list.update(|name, value| {
-                    let result = results
-                        .get(name)
-                        .copied()
-                        .unwrap_or(Err(RDKafkaErrorCode::UnknownPartition));
-                    value.offset = Offset::or_invalid(result.ok());
-                    value.error = result.err();
-                });
-                Ok(list)
-            })
+            Box::pin(async move { task.delete_records(list).await })
         })
     }
 
@@ -254,21 +258,16 @@ impl<C: ClientContext> AdminClient<C> {
     ) -> impl Future<Output = KafkaResult<Vec<ConfigResourceResult>>> + use<C, I> {
         let resources: (Vec<_>, Vec<_>) =
             resources.into_iter().map(|resource| resource.convert()).unzip();
+
         self.run(Ok(resources), options, |task, (specifiers, resources)| {
             Box::pin(async move {
-                let results = task
-                    .items(task.admin.describe_configs(resources))
-                    .await?
-                    .into_iter()
-                    .zip(specifiers);
-                Ok(results
-                    .map(|((_, entries), specifier)| {
-                        Ok(ConfigResource {
-                            specifier,
-                            entries: entries?.into_iter().map(ConfigEntry::of).collect(),
-                        })
-                    })
-                    .collect())
+                let results = task.items(task.admin.describe_configs(resources)).await?;
+                let described =
+                    results.into_iter().zip(specifiers).map(|((_, entries), specifier)| {
+                        let entries = entries?.into_iter().map(ConfigEntry::of).collect();
+                        Ok(ConfigResource { specifier, entries })
+                    });
+                Ok(described.collect())
             })
         })
     }
@@ -279,38 +278,16 @@ impl<C: ClientContext> AdminClient<C> {
         configs: I,
         options: &AdminOptions,
     ) -> impl Future<Output = KafkaResult<Vec<AlterConfigsResult>>> + use<C, I> {
-        self.run(
-            Ok(configs.into_iter().map(AlterConfig::convert).collect()),
-            options,
-            |task, changes: Vec<_>| {
-                Box::pin(async move {
-                    let mut results = Vec::new();
-                    for (specifier, target, resource) in changes {
-                        let request = Versioned::new(AlterConfigsRequest {
-                            resources: vec![resource],
-                            validate_only: task.validate_only,
-                        });
-                        let response =
-                            task.admin.send_request(target, request).timeout(task.timeout).await?;
-                        let refusal = response
-                            .responses
-                            .into_iter()
-                            .find(|result| !result.error_code.is_ok());
-                        let error = refusal.map(|refusal| {
-                            RDKafkaError::new(
-                                RDKafkaRespErr::of(refusal.error_code.0).into(),
-                                refusal.error_message.unwrap_or_default(),
-                            )
-                        });
-                        results.push(by_key((
-                            specifier,
-                            error.map_or(Ok(()), |error| Err(task.events.explain(error))),
-                        )));
-                    }
-                    Ok(results)
-                })
-            },
-        )
+        let changes = configs.into_iter().map(AlterConfig::convert).collect();
+        self.run(Ok(changes), options, |task, changes: Vec<_>| {
+            Box::pin(async move {
+                let mut results = Vec::new();
+                for change in changes {
+                    results.push(task.alter_config(change).await?);
+                }
+                Ok(results)
+            })
+        })
     }
 
     /// Starts a call in the background. Its future runs the callbacks.
@@ -322,6 +299,7 @@ impl<C: ClientContext> AdminClient<C> {
     ) -> impl Future<Output = KafkaResult<T>> + use<A, C, T> {
         let client = Arc::clone(&self.0);
         let native = &self.0.native;
+
         let started = argument.and_then(|argument| {
             let timeout = options
                 .timeout
@@ -332,24 +310,27 @@ impl<C: ClientContext> AdminClient<C> {
                 timeout,
                 validate_only: options.validate_only,
             };
+
             Ok(native.runtime.spawn(async move {
                 // A call without items must also fail if the cluster cannot be reached.
-                let started_at = std::time::Instant::now();
+                let started_at = Instant::now();
                 lookups::metadata(&task.admin, Some(Vec::new())).timeout(timeout).await?;
+
                 task.timeout = timeout.saturating_sub(started_at.elapsed());
                 call(task, argument).await
             }))
         });
+
         async move {
             let result = client.native.tokens.respond_during(&**client.context(), started?).await;
             client.handle_events(Default::default).for_each(drop);
-            result.map_err(|_| KafkaError::Canceled)?.map_err(|error| {
-                match client.explain(error.into()) {
-                    RDKafkaErrorCode::BrokerTransportFailure => {
-                        KafkaError::AdminOp(RDKafkaErrorCode::OperationTimedOut)
-                    }
-                    code => KafkaError::AdminOp(code),
+
+            let result = result.map_err(|_| KafkaError::Canceled)?;
+            result.map_err(|error| match client.explain(error.into()) {
+                RDKafkaErrorCode::BrokerTransportFailure => {
+                    KafkaError::AdminOp(RDKafkaErrorCode::OperationTimedOut)
                 }
+                code => KafkaError::AdminOp(code),
             })
         }
     }

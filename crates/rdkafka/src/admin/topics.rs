@@ -46,10 +46,12 @@ impl<'a> NewTopic<'a> {
     pub(super) fn convert(&self) -> KafkaResult<milena::admin::NewTopic> {
         let Self { name, num_partitions: count, .. } = *self;
         let topic = milena::admin::NewTopic::new(name).configs(self.config.iter().copied());
+
         match self.replication {
-            TopicReplication::Fixed(factor) => Ok(topic
-                .partitions(count)
-                .replication_factor(factor.try_into().unwrap_or(i16::MAX))),
+            TopicReplication::Fixed(factor) => {
+                let factor = factor.try_into().unwrap_or(i16::MAX);
+                Ok(topic.partitions(count).replication_factor(factor))
+            }
             TopicReplication::Variable(brokers) if usize::try_from(count) == Ok(brokers.len()) => {
                 Ok(topic.assignments(to_lists(brokers)))
             }
@@ -87,6 +89,7 @@ impl<'a> NewPartitions<'a> {
         let Self { topic_name: name, new_partition_count: total, assignment } = *self;
         let partitions =
             milena::admin::NewPartitions::new(name, total.try_into().unwrap_or(i32::MAX));
+
         match assignment {
             None => Ok(partitions),
             Some(brokers) if brokers.len() <= total => {

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use milena::engines::Process;
+use milena::metadata::MetadataView;
 use milena_core::metadata::MetadataHandle;
 use milena_core::warnings::WarningKind;
 use parking_lot::Mutex;
@@ -40,13 +41,16 @@ pub(crate) struct EventQueue {
 impl EventQueue {
     pub(crate) fn push(&self, event: ClientEvent) {
         let mut queue = self.queue.lock();
+        // The statistics are collected when the event is handled, so one such event is enough.
         if matches!(event, ClientEvent::Statistics) {
             queue.retain(|queued| !matches!(queued, ClientEvent::Statistics));
         }
+
         if queue.len() == EVENTS_MAX {
             queue.pop_front();
         }
         queue.push_back(event);
+
         drop(queue);
         self.notifier.notify();
     }
@@ -79,43 +83,54 @@ impl EventQueue {
 
     /// Reports each failure of a connection once, until a broker has answered again.
     pub(super) async fn report_failures(self: Arc<Self>, metadata: MetadataHandle) {
-        use RDKafkaErrorCode::{AllBrokersDown, Authentication, BrokerTransportFailure};
         let mut reported = BTreeSet::new();
         let mut last_outage = None;
+
         loop {
             let changed = metadata.listen();
             let view = metadata.view_full();
+
             let failures = &view.connection_failures;
             reported.retain(|address| failures.contains_key(address));
-            for (_, reason) in
-                failures.iter().filter(|(address, _)| reported.insert(Arc::clone(address)))
-            {
-                self.push(ClientEvent::BrokerFailure(RDKafkaError::new(
-                    BrokerTransportFailure,
-                    &**reason,
-                )));
+            for (address, reason) in failures.iter() {
+                let is_new = reported.insert(Arc::clone(address));
+                if is_new {
+                    let error =
+                        RDKafkaError::new(RDKafkaErrorCode::BrokerTransportFailure, &**reason);
+                    self.push(ClientEvent::BrokerFailure(error));
+                }
             }
-            // Like librdkafka, report a refused login at once, because the program may respond with
-            // new credentials.
-            let outage = match metadata.authentication_failure().or_else(|| metadata.login_outage())
+
+            // An outage is reported when it begins, and again if its code changes.
+            let outage = find_outage(&metadata, &view);
+            let code = outage.as_ref().map(RDKafkaError::code);
+            if let Some(outage) = outage
+                && code != last_outage
             {
-                Some(failure) => Some(RDKafkaError::new(Authentication, failure.to_string())),
-                None => (failures.len() >= view.cluster.nodes().len().max(1)).then(|| {
-                    RDKafkaError::new(
-                        AllBrokersDown,
-                        super::lookups::with_failures("no broker can be reached", &view),
-                    )
-                }),
-            };
-            let before =
-                std::mem::replace(&mut last_outage, outage.as_ref().map(RDKafkaError::code));
-            if let Some(outage) = outage.filter(|_| before != last_outage) {
                 self.push(ClientEvent::Failure(outage));
             }
+            last_outage = code;
+
             if let Some(reason) = &view.fatal {
                 self.set_fatal(RDKafkaErrorCode::Fail, reason.to_string());
             }
+
             changed.await;
         }
     }
+}
+
+/// Returns an error if a login was refused, or if no broker can be reached.
+fn find_outage(metadata: &MetadataHandle, view: &MetadataView) -> Option<RDKafkaError> {
+    // Like librdkafka, report a refused login at once, because the program may respond with new
+    // credentials.
+    if let Some(failure) = metadata.authentication_failure().or_else(|| metadata.login_outage()) {
+        return Some(RDKafkaError::new(RDKafkaErrorCode::Authentication, failure.to_string()));
+    }
+
+    if view.connection_failures.len() < view.cluster.nodes().len().max(1) {
+        return None;
+    }
+    let reason = super::lookups::with_failures("no broker can be reached", view);
+    Some(RDKafkaError::new(RDKafkaErrorCode::AllBrokersDown, reason))
 }

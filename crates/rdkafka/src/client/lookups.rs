@@ -41,16 +41,14 @@ impl<C: ClientContext> Client<C> {
             "read_committed" => IsolationLevel::ReadCommitted,
             _ => IsolationLevel::ReadUncommitted,
         };
+
         let found = self.look_up(timeout.into(), async |admin, timeout| {
-            if lacks_partition(
-                &metadata(admin, Some(vec![topic.to_owned()])).timeout(timeout).await?,
-                &partition,
-            ) {
-                return Err(RDKafkaError::new(
-                    RDKafkaErrorCode::UnknownPartition,
-                    format!("{partition} does not exist"),
-                ));
+            let topics = Some(vec![topic.to_owned()]);
+            if lacks_partition(&metadata(admin, topics).timeout(timeout).await?, &partition) {
+                let reason = format!("{partition} does not exist");
+                return Err(RDKafkaError::new(RDKafkaErrorCode::UnknownPartition, reason));
             }
+
             let offset = async |spec| {
                 admin
                     .list_offsets([(partition.clone(), spec)])
@@ -68,11 +66,10 @@ impl<C: ClientContext> Client<C> {
 
     /// Returns the id of the cluster, if a broker answers in time.
     pub fn fetch_cluster_id<T: Into<Timeout>>(&self, timeout: T) -> Option<String> {
-        self.look_up(timeout.into(), async |admin, timeout| {
+        let response = self.look_up(timeout.into(), async |admin, timeout| {
             Ok(metadata(admin, Some(Vec::new())).timeout(timeout).await?)
-        })
-        .ok()?
-        .cluster_id
+        });
+        response.ok()?.cluster_id
     }
 
     /// Describes one group or all groups.
@@ -89,12 +86,14 @@ impl<C: ClientContext> Client<C> {
                     .map(|listed| listed.group_id)
                     .filter(|id| group.is_none_or(|group| group == id))
                     .collect();
+
                 let request =
                     Versioned::new(DescribeGroupsRequest { groups, ..Default::default() });
                 let response =
                     admin.send_request(Target::Node(broker), request).timeout(timeout).await?;
                 described.extend(response.groups.into_iter().map(GroupInfo::new));
             }
+
             Ok(GroupList(described))
         });
         found.map_err(KafkaError::GroupListFetch)
@@ -106,9 +105,12 @@ impl<C: ClientContext> Client<C> {
         call: impl AsyncFnOnce(&Admin, Duration) -> Result<T, RDKafkaError>,
     ) -> Result<T, RDKafkaErrorCode> {
         let admin = self.native.admin().map_err(|error| self.explain(error.into()))?;
+
         let result = self.wait(timeout.deadline(), call(&admin, timeout.duration()));
         let result = result.unwrap_or_else(|| {
             let view = admin.metadata().view();
+
+            // With only the bootstrap addresses in the metadata, no broker has answered yet.
             let code = if view.cluster.is_bootstrap() {
                 RDKafkaErrorCode::BrokerTransportFailure
             } else {
@@ -116,11 +118,10 @@ impl<C: ClientContext> Client<C> {
             };
             Err(RDKafkaError::new(code, "the lookup has timed out"))
         });
+
         result.map_err(|error| {
-            self.explain(RDKafkaError::new(
-                error.code(),
-                with_failures(&error.string(), &admin.metadata().view()),
-            ))
+            let reason = with_failures(&error.string(), &admin.metadata().view());
+            self.explain(RDKafkaError::new(error.code(), reason))
         })
     }
 }
@@ -135,15 +136,18 @@ pub(crate) fn metadata(
 
 /// Whether a partition does not exist. Milena would wait for it, but librdkafka fails at once.
 pub(crate) fn lacks_partition(response: &MetadataResponse, partition: &TopicPartition) -> bool {
-    response.topics.iter().filter(|topic| topic.name.as_deref() == Some(&partition.topic)).any(
-        |topic| {
-            let is_known = topic.error_code.is_ok()
-                || topic.error_code == milena::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-            is_known
-                && !usize::try_from(partition.partition)
-                    .is_ok_and(|index| index < topic.partitions.len())
-        },
-    )
+    response.topics.iter().any(|topic| {
+        if topic.name.as_deref() != Some(&partition.topic) {
+            return false;
+        }
+
+        // Any other error leaves open which partitions the topic has.
+        let is_conclusive = topic.error_code.is_ok()
+            || topic.error_code == milena::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+        let is_listed =
+            usize::try_from(partition.partition).is_ok_and(|index| index < topic.partitions.len());
+        is_conclusive && !is_listed
+    })
 }
 
 /// Adds why each broker cannot be reached.

@@ -67,12 +67,14 @@ impl NativeClient {
 
     pub(crate) fn admin(&self) -> milena::Result<Admin> {
         self.events.process.check()?;
-        match &mut *self.admin.lock() {
-            Some(admin) => Ok(admin.clone()),
-            empty => Ok(empty
-                .insert(Admin::new(self.cluster.clone().set("enable.metrics.push", "false"))?)
-                .clone()),
+
+        let mut admin = self.admin.lock();
+        if let Some(admin) = &*admin {
+            return Ok(admin.clone());
         }
+
+        let config = self.cluster.clone().set("enable.metrics.push", "false");
+        Ok(admin.insert(Admin::new(config)?).clone())
     }
 
     /// Runs a task until the client is dropped.
@@ -82,30 +84,32 @@ impl NativeClient {
 
     /// Calls `tick` after each interval until the client is dropped; never with an interval of 0.
     pub(crate) fn repeat(&self, interval: Duration, tick: impl Fn() + Send + 'static) {
-        if !interval.is_zero() {
-            self.spawn(async move {
-                loop {
-                    tokio::time::sleep(interval).await;
-                    tick();
-                }
-            });
+        if interval.is_zero() {
+            return;
         }
+
+        self.spawn(async move {
+            loop {
+                tokio::time::sleep(interval).await;
+                tick();
+            }
+        });
     }
 
     /// Counts the traffic for the statistics, and logs the part that the property `debug` selects.
     fn observe_traffic(&self, client: &ClientHandle) {
-        let totals =
-            (self.config.number("statistics.interval.ms") > 0).then(|| Arc::clone(&self.traffic));
-        let [debug, client_id] =
-            ["debug", "client.id"].map(|name| self.config.text(name).to_owned());
+        let has_statistics = self.config.number("statistics.interval.ms") > 0;
+        let totals = has_statistics.then(|| Arc::clone(&self.traffic));
+        let debug = self.config.text("debug").to_owned();
+        let client_id = self.config.text("client.id").to_owned();
+
         client.metrics().set_observer(Box::new(move |node, traffic| {
             if let Some(totals) = &totals {
                 totals.lock().record(node, traffic);
             }
-            if debug
-                .split_terminator(',')
-                .any(|word| debug_contexts(traffic).contains(&word.trim()))
-            {
+
+            let is_selected = |word: &str| debug_contexts(traffic).contains(&word.trim());
+            if debug.split_terminator(',').any(is_selected) {
                 logger::debug!(target: "librdkafka", "{client_id}: broker {node}: {traffic:?}");
             }
         }));
@@ -115,15 +119,18 @@ impl NativeClient {
     pub(crate) fn start_events(&self, client: &ClientHandle) {
         let events = Arc::clone(&self.events);
         let metadata = client.metadata();
+
         self.observe_traffic(client);
         let warnings = Arc::clone(&events);
         client.observe_warnings(Box::new(move |kind, text| {
             warnings.push(ClientEvent::Warning(kind, text.to_owned()));
         }));
+
         if self.config.given("bootstrap.servers").is_some() || self.mock.is_some() {
             metadata.request_update(RefreshReason::Requested);
             self.spawn(Arc::clone(&events).report_failures(metadata.clone()));
         }
+
         self.repeat(self.config.millis("statistics.interval.ms"), move || {
             events.push(ClientEvent::Statistics);
         });
@@ -155,6 +162,7 @@ impl<C: ClientContext> Client<C> {
         context: C,
     ) -> KafkaResult<Self> {
         static CREATED: AtomicU64 = AtomicU64::new(1);
+
         let log_level = match (properties.given("debug"), properties.given("log_level")) {
             (Some(_), _) => RDKafkaLogLevel::Debug as usize,
             (None, Some(_)) => properties.number("log_level"),
@@ -164,13 +172,16 @@ impl<C: ClientContext> Client<C> {
             0 => None,
             count => Some(MockBrokers::start(count as i32)?),
         };
+
         let events = Arc::<EventQueue>::default();
         let tokens = TokenRequests::new(properties.given("sasl.oauthbearer.config"));
         let provider = C::ENABLE_REFRESH_OAUTH_TOKEN
             .then(|| Arc::clone(&tokens).provider(Arc::clone(&events.notifier)));
-        let cluster =
-            properties.cluster(mock.as_ref().map(|mock| mock.cluster.bootstrap()).as_deref());
+
+        let mock_bootstrap = mock.as_ref().map(|mock| mock.cluster.bootstrap());
+        let cluster = properties.cluster(mock_bootstrap.as_deref());
         let password_login = properties.password_login();
+
         let native = NativeClient {
             cluster: properties.secure(cluster, password_login.clone(), provider)?,
             password_login,
@@ -187,6 +198,7 @@ impl<C: ClientContext> Client<C> {
             number: CREATED.fetch_add(1, Ordering::Relaxed),
             created_at: Instant::now(),
         };
+
         let client = Self { native: Box::new(native), context: Arc::new(context), log_level };
         client.log_properties();
         Ok(client)
@@ -197,6 +209,7 @@ impl<C: ClientContext> Client<C> {
         for name in config.ignored() {
             self.log(RDKafkaLogLevel::Debug, "CONF", &format!("{name} has no effect in Milena"));
         }
+
         let protocol = config.text("security.protocol");
         for name in [
             "ssl.ca.location",
@@ -207,26 +220,21 @@ impl<C: ClientContext> Client<C> {
             "sasl.mechanisms",
             "sasl.password",
         ] {
-            if config.given(name).is_some()
-                && !protocol.split('_').any(|layer| name.starts_with(layer))
-            {
-                self.log(
-                    RDKafkaLogLevel::Warning,
-                    "CONFWARN",
-                    &format!("{name} is not used, because security.protocol is {protocol}"),
-                );
+            // The layers of `sasl_ssl` are `sasl` and `ssl`, like the prefixes of the properties.
+            let is_used = protocol.split('_').any(|layer| name.starts_with(layer));
+            if config.given(name).is_some() && !is_used {
+                let text = format!("{name} is not used, because security.protocol is {protocol}");
+                self.log(RDKafkaLogLevel::Warning, "CONFWARN", &text);
             }
         }
+
         for (name, value) in [
             ("enable.ssl.certificate.verification", "false"),
             ("ssl.endpoint.identification.algorithm", "none"),
         ] {
             if config.text(name) == value {
-                self.log(
-                    RDKafkaLogLevel::Warning,
-                    "CONFWARN",
-                    &format!("with {name}={value}, another host can pose as a broker"),
-                );
+                let text = format!("with {name}={value}, another host can pose as a broker");
+                self.log(RDKafkaLogLevel::Warning, "CONFWARN", &text);
             }
         }
     }
@@ -248,6 +256,7 @@ impl<C: ClientContext> Client<C> {
 
     /// Returns the error that has made the client unusable, with its reason.
     pub fn fatal_error(&self) -> Option<(RDKafkaErrorCode, String)> {
+        // In the child of a fork, this call sets the fatal error.
         self.is_forked();
         self.native.events.fatal.get().cloned()
     }
@@ -255,9 +264,11 @@ impl<C: ClientContext> Client<C> {
     /// Replaces the user and the password of PLAIN or SCRAM, from the next login on. Open
     /// connections stay open. With another mechanism, this has no effect.
     pub fn sasl_set_credentials(&self, username: &str, password: &str) -> KafkaResult<()> {
+        // rdkafka passes both as C strings, so a NUL byte is an error.
         for text in [username, password].into_iter().filter(|text| text.contains('\0')) {
             CString::new(text)?;
         }
+
         let Some(login) = &self.native.password_login else { return Ok(()) };
         login
             .set_credentials(username, password)
@@ -274,7 +285,10 @@ impl<C: ClientContext> Client<C> {
     #[inline]
     pub(crate) fn is_forked(&self) -> bool {
         let Err(error) = self.native.events.process.check() else { return false };
-        if self.native.events.fatal.set((RDKafkaErrorCode::Fatal, error.to_string())).is_ok() {
+
+        let fatal = (RDKafkaErrorCode::Fatal, error.to_string());
+        let is_first = self.native.events.fatal.set(fatal).is_ok();
+        if is_first {
             self.context.error(KafkaError::Global(RDKafkaErrorCode::Fatal), &error.to_string());
         }
         true
@@ -303,9 +317,8 @@ impl<C: ClientContext> Client<C> {
         C: 'static,
     {
         if C::ENABLE_REFRESH_OAUTH_TOKEN {
-            self.native.spawn(
-                Arc::clone(&self.native.tokens).respond_always(Arc::downgrade(&self.context)),
-            );
+            let context = Arc::downgrade(&self.context);
+            self.native.spawn(Arc::clone(&self.native.tokens).respond_always(context));
         }
     }
 
@@ -325,6 +338,7 @@ impl<C: ClientContext> Client<C> {
     fn handle_event(&self, statistics: impl FnOnce() -> Statistics) -> Option<ClientEvent> {
         self.native.tokens.respond(&*self.context);
         let event = self.native.events.pop()?;
+
         match &event {
             ClientEvent::Statistics => {
                 self.context.stats_raw(&serde_json::to_vec(&statistics()).unwrap_or_default());
@@ -348,6 +362,7 @@ impl<C: ClientContext> Client<C> {
             }
             ClientEvent::Commit(..) => {}
         }
+
         Some(event)
     }
 }

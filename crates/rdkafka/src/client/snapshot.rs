@@ -18,6 +18,7 @@ impl NativeClient {
         let kind =
             if self.kind == RDKafkaType::RD_KAFKA_PRODUCER { "producer" } else { "consumer" };
         let total = |name| metrics.get(name).unwrap_or(0.0) as i64;
+
         let topics = view.cluster.topics().map(|topic| {
             let partitions = topic
                 .partitions
@@ -25,11 +26,15 @@ impl NativeClient {
                 .map(|info| (info.partition, partition(info.partition, info.leader.unwrap_or(-1))))
                 .collect();
             let metadata_age = metadata.age(&view).as_millis() as i64;
-            (
-                topic.name.to_string(),
-                Topic { metadata_age, partitions, ..self.traffic.lock().take_topic(&topic.name) },
-            )
+            let windows = self.traffic.lock().take_topic(&topic.name);
+            (topic.name.to_string(), Topic { metadata_age, partitions, ..windows })
         });
+        let brokers = view.cluster.nodes().map(|node| {
+            let counters = self.traffic.lock().take_broker(node.id);
+            let broker = broker(node, &view, metrics, counters);
+            (broker.name.clone(), broker)
+        });
+
         let age = self.created_at.elapsed().as_micros() as i64;
         Statistics {
             name: format!("{client_id}#{kind}-{}", self.number),
@@ -46,15 +51,7 @@ impl NativeClient {
             rxmsgs: total("records-consumed-total"),
             rxmsg_bytes: total("bytes-consumed-total"),
             metadata_cache_cnt: view.cluster.topic_count() as i64,
-            brokers: view
-                .cluster
-                .nodes()
-                .map(|node| {
-                    let counters = self.traffic.lock().take_broker(node.id);
-                    broker(node, &view, metrics, counters)
-                })
-                .map(|broker| (broker.name.clone(), broker))
-                .collect(),
+            brokers: brokers.collect(),
             topics: topics.collect(),
             ..Default::default()
         }
@@ -70,6 +67,7 @@ impl NativeClient {
             (None, Some(_)) => ("Assigned", "Init"),
             (_, None) => ("Init", "Init"),
         };
+
         let (producer_id, epoch) = traffic.identity.unwrap_or((-1, -1));
         ExactlyOnceSemantics {
             idemp_state: idemp_state.to_owned(),
@@ -94,27 +92,26 @@ fn broker(node: &Node, view: &MetadataView, metrics: &Metrics, counters: Broker)
     let label = format!("node-{}", node.id);
     let labels = [("node_id", label.as_str())];
     let total = |name| metrics.get_with(name, &labels).unwrap_or(0.0) as u64;
+
     let (suffix, source, state) = if view.cluster.is_bootstrap() {
         ("bootstrap".to_owned(), "configured", "CONNECT")
     } else {
         (node.id.to_string(), "learned", "UP")
     };
+
+    let is_down = view.connection_failures.contains_key(nodename.as_str());
+    let state = if is_down { "DOWN" } else { state };
+
     let led = view.cluster.partitions_by_node(node.id).map(|info| {
-        (
-            format!("{}-{}", info.topic, info.partition),
-            TopicPartition { topic: info.topic.to_string(), partition: info.partition },
-        )
+        let name = format!("{}-{}", info.topic, info.partition);
+        (name, TopicPartition { topic: info.topic.to_string(), partition: info.partition })
     });
+
     Broker {
         name: format!("{nodename}/{suffix}"),
         nodeid: node.id.max(-1),
         source: source.to_owned(),
-        state: if view.connection_failures.contains_key(nodename.as_str()) {
-            "DOWN"
-        } else {
-            state
-        }
-        .to_owned(),
+        state: state.to_owned(),
         nodename,
         tx: total("request-total"),
         txbytes: total("outgoing-byte-total"),

@@ -43,17 +43,22 @@ impl TokenRequests {
         if waiting.is_empty() {
             return;
         }
-        let token =
-            context.generate_oauth_token(self.config.as_deref()).map_err(|error| error.to_string());
-        let token = token.map(|token| {
-            Token::new(
-                token.token,
-                UNIX_EPOCH + Duration::from_millis(token.lifetime_ms.try_into().unwrap_or(0)),
-            )
-        });
-        waiting.into_iter().for_each(|request| _ = request.send(token.clone()));
+
+        let token = match context.generate_oauth_token(self.config.as_deref()) {
+            Ok(token) => {
+                // Despite its name, `lifetime_ms` is the time of the expiry.
+                let since_epoch = Duration::from_millis(token.lifetime_ms.try_into().unwrap_or(0));
+                Ok(Token::new(token.token, UNIX_EPOCH + since_epoch))
+            }
+            Err(error) => Err(error.to_string()),
+        };
+
+        for request in waiting {
+            _ = request.send(token.clone());
+        }
     }
 
+    /// Awaits a call, and answers requests meanwhile, because the call may need a login.
     pub(crate) async fn respond_during<F: Future>(
         &self,
         context: &impl ClientContext,
@@ -70,6 +75,7 @@ impl TokenRequests {
         .await
     }
 
+    /// Answers requests until the context is dropped.
     pub(super) async fn respond_always(
         self: Arc<Self>,
         context: std::sync::Weak<impl ClientContext + 'static>,
@@ -79,7 +85,9 @@ impl TokenRequests {
                 self.notifier.poll(cx, || self.notifier.take_notification().then_some(()))
             })
             .await;
-            let (requests, Some(context)) = (Arc::clone(&self), context.upgrade()) else { return };
+
+            let Some(context) = context.upgrade() else { return };
+            let requests = Arc::clone(&self);
             _ = tokio::task::spawn_blocking(move || requests.respond(&*context)).await;
         }
     }

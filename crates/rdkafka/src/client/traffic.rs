@@ -13,8 +13,7 @@ use crate::statistics::{Broker, Topic, Window};
 #[derive(Default)]
 pub(super) struct TrafficTotals {
     brokers: BTreeMap<NodeId, BrokerTotals>,
-    /// The bytes and the records of each topic's batches.
-    batches: BTreeMap<String, [WindowValues; 2]>,
+    batches: BTreeMap<String, BatchWindows>,
     /// The producer id and epoch of the last batch.
     pub(super) identity: Option<(i64, i16)>,
     pub(super) identity_changes: i64,
@@ -30,6 +29,13 @@ struct BrokerTotals {
     queue_times: WindowValues,
     round_trips: WindowValues,
     throttle_times: WindowValues,
+}
+
+/// The sizes of a topic's batches.
+#[derive(Default)]
+struct BatchWindows {
+    bytes: WindowValues,
+    records: WindowValues,
 }
 
 /// The values since the last statistics.
@@ -53,26 +59,22 @@ impl WindowValues {
         let Self { histogram: Some(values), sum } = std::mem::take(self) else {
             return Window::default();
         };
-        let [p50, p75, p90, p95, p99, p99_99] = [50.0, 75.0, 90.0, 95.0, 99.0, 99.99]
-            .map(|percent| values.value_at_percentile(percent) as i64);
-        let [min, max, avg, sum, cnt] =
-            [values.min(), values.max(), sum / values.len().max(1), sum, values.len()]
-                .map(|value| value as i64);
-        let hdrsize = (values.distinct_values() * size_of::<u32>()) as i64;
+
+        let percentile = |percent| values.value_at_percentile(percent) as i64;
         Window {
-            min,
-            max,
-            avg,
-            sum,
-            cnt,
+            min: values.min() as i64,
+            max: values.max() as i64,
+            avg: (sum / values.len().max(1)) as i64,
+            sum: sum as i64,
+            cnt: values.len() as i64,
             stddev: values.stdev() as i64,
-            hdrsize,
-            p50,
-            p75,
-            p90,
-            p95,
-            p99,
-            p99_99,
+            hdrsize: (values.distinct_values() * size_of::<u32>()) as i64,
+            p50: percentile(50.0),
+            p75: percentile(75.0),
+            p90: percentile(90.0),
+            p95: percentile(95.0),
+            p99: percentile(99.0),
+            p99_99: percentile(99.99),
             outofrange: 0,
         }
     }
@@ -83,9 +85,11 @@ impl TrafficTotals {
         let broker = self.brokers.entry(node).or_default();
         let now = Some(Instant::now());
         let counters = &mut broker.counters;
+
         if let Traffic::Response(api, _) | Traffic::TimedOut(api) | Traffic::Lost(api) = traffic {
             *broker.requests.entry(api.name()).or_default() += 1;
         }
+
         match traffic {
             Traffic::Connected => {
                 *counters.connects.get_or_insert(0) += 1;
@@ -110,16 +114,20 @@ impl TrafficTotals {
             Traffic::TimedOut(_) => counters.req_timeouts += 1,
             Traffic::Lost(_) => counters.txerrs += 1,
             Traffic::Throttle(millis) => {
-                broker.throttle_times.record(millis.try_into().unwrap_or(0))
+                broker.throttle_times.record(millis.try_into().unwrap_or(0));
             }
             Traffic::Batch { is_retry: true, .. } => counters.txretries += 1,
             Traffic::Batch { topic, records, bytes, queued, identity, .. } => {
                 broker.queue_times.record(queued.as_micros() as u64);
-                let [sizes, counts] = self.batches.entry(topic.to_owned()).or_default();
-                sizes.record(bytes as u64);
-                counts.record(records.into());
-                self.identity_changes +=
-                    i64::from(std::mem::replace(&mut self.identity, identity) != identity);
+
+                let windows = self.batches.entry(topic.to_owned()).or_default();
+                windows.bytes.record(bytes as u64);
+                windows.records.record(records.into());
+
+                if self.identity != identity {
+                    self.identity = identity;
+                    self.identity_changes += 1;
+                }
             }
         }
     }
@@ -129,6 +137,7 @@ impl TrafficTotals {
         let broker = self.brokers.entry(node).or_default();
         let [stateage, txidle, rxidle] = [broker.changed_at, broker.sent_at, broker.received_at]
             .map(|at| at.map_or(-1, |at| at.elapsed().as_micros() as i64));
+
         Broker {
             stateage: stateage.max(0),
             txidle,
@@ -148,9 +157,13 @@ impl TrafficTotals {
 
     /// Returns the windows of a topic, and starts the next ones.
     pub(super) fn take_topic(&mut self, topic: &str) -> Topic {
-        let [batchsize, batchcnt] =
-            self.batches.remove(topic).unwrap_or_default().map(|mut values| values.take());
-        Topic { topic: topic.to_owned(), batchsize, batchcnt, ..Default::default() }
+        let mut windows = self.batches.remove(topic).unwrap_or_default();
+        Topic {
+            topic: topic.to_owned(),
+            batchsize: windows.bytes.take(),
+            batchcnt: windows.records.take(),
+            ..Default::default()
+        }
     }
 }
 
@@ -159,6 +172,7 @@ pub(super) fn debug_contexts(traffic: Traffic<'_>) -> &'static [&'static str] {
     use ApiKey::{
         ConsumerGroupHeartbeat, Heartbeat, JoinGroup, LeaveGroup, OffsetCommit, SyncGroup,
     };
+
     match traffic {
         Traffic::InFlight(_) | Traffic::Throttle(0) => &[],
         Traffic::Batch { .. } => &["all", "msg"],

@@ -21,6 +21,7 @@ use crate::util::UNLIMITED;
 
 static PROPERTIES: LazyLock<BTreeMap<&str, Property>> = LazyLock::new(|| {
     let rows = include_str!("properties.tsv").lines().skip(1).map(|line| {
+        // A space separates the use from its argument, which may itself contain spaces.
         let mut cells = line.splitn(5, ['\t', ' ']);
         let [name, values, default, usage, target] =
             std::array::from_fn(|_| cells.next().unwrap_or(""));
@@ -39,6 +40,7 @@ struct Property {
 }
 
 impl Property {
+    /// Finds a property by its name or an alias, with or without the prefix `topic.`.
     fn find(name: &str) -> Option<&'static Self> {
         let found =
             PROPERTIES.get(name).or_else(|| PROPERTIES.get(name.strip_prefix("topic.")?))?;
@@ -57,6 +59,7 @@ impl Property {
     fn normalize(&self, value: &str) -> Result<String, String> {
         let value = value.trim().to_ascii_lowercase();
         let allowed = self.values;
+
         if let Some((min, max)) = allowed.split_once("..") {
             let number: f64 = value.parse().map_err(|_| "must be a number")?;
             if !(min.parse().ok()..=max.parse().ok()).contains(&Some(number)) {
@@ -65,18 +68,21 @@ impl Property {
                     printable_value(&value)
                 ));
             }
-            return Ok(if self.name == "linger.ms" { number } else { number.trunc() }.to_string());
+            // linger.ms may be a fraction of a millisecond.
+            let number = if self.name == "linger.ms" { number } else { number.trunc() };
+            return Ok(number.to_string());
         }
+
         let find =
             |word: &str| allowed.split(',').find(|known| known.eq_ignore_ascii_case(word.trim()));
+        // Only `debug` takes a list of words.
+        if self.name == "debug" && value.split_terminator(',').all(|word| find(word).is_some()) {
+            return Ok(value);
+        }
+
         match (allowed, value.as_str()) {
             ("true,false", "t" | "1") => Ok("true".to_owned()),
             ("true,false", "f" | "0") => Ok("false".to_owned()),
-            _ if self.name == "debug"
-                && value.split_terminator(',').all(|word| find(word).is_some()) =>
-            {
-                Ok(value)
-            }
             _ => find(&value).map(str::to_owned).ok_or_else(|| format!("must be one of {allowed}")),
         }
     }
@@ -94,13 +100,10 @@ impl NativeClientConfig {
         for (key, value) in BTreeMap::from_iter(given) {
             let name = if Property::find(key).is_some() { key } else { printable_name(key) };
             let error = |result, reason| {
-                KafkaError::ClientConfig(
-                    result,
-                    reason,
-                    name.to_owned(),
-                    printable_value(value).to_owned(),
-                )
+                let value = printable_value(value).to_owned();
+                KafkaError::ClientConfig(result, reason, name.to_owned(), value)
             };
+
             let property = Property::find(key).ok_or_else(|| {
                 error(RD_KAFKA_CONF_UNKNOWN, format!("No such configuration property: \"{name}\""))
             })?;
@@ -109,20 +112,21 @@ impl NativeClientConfig {
             })?;
             values.insert(property.name, value);
         }
+
         Ok(Self { values })
     }
 
     /// Returns the value of a property, or its default.
     pub fn get(&self, key: &str) -> KafkaResult<String> {
-        let unknown = || {
-            KafkaError::ClientConfig(
+        let Some(property) = Property::find(key) else {
+            return Err(KafkaError::ClientConfig(
                 RD_KAFKA_CONF_UNKNOWN,
                 "Unknown configuration name".into(),
                 key.into(),
                 String::new(),
-            )
+            ));
         };
-        Ok(self.text(Property::find(key).ok_or_else(unknown)?.name).to_owned())
+        Ok(self.text(property.name).to_owned())
     }
 
     /// Returns a value that the program has set, unless it is empty.
@@ -150,7 +154,8 @@ impl NativeClientConfig {
 
     /// Reads a duration for which 0 and −1 mean no limit.
     pub(crate) fn millis_or_unlimited(&self, name: &str) -> Duration {
-        Some(self.millis(name)).filter(|time| !time.is_zero()).unwrap_or(UNLIMITED)
+        let time = self.millis(name);
+        if time.is_zero() { UNLIMITED } else { time }
     }
 
     /// Returns Milena's names and the values of the properties with this use.

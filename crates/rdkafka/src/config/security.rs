@@ -33,31 +33,37 @@ impl NativeClientConfig {
         tokens: Option<impl TokenProvider>,
     ) -> KafkaResult<ClientConfig> {
         let protocol = self.text("security.protocol").to_ascii_uppercase();
-        let mut schemes = self
-            .text("bootstrap.servers")
-            .split([',', ' '])
-            .filter_map(|address| address.split_once("://"));
-        if let Some((scheme, _)) =
-            schemes.find(|(scheme, _)| !scheme.eq_ignore_ascii_case(&protocol))
-        {
-            let is_known = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
-                .contains(&&*scheme.to_ascii_uppercase());
-            let scheme =
-                if is_known { scheme } else { milena_core::config::printable_value(scheme) };
-            return Err(KafkaError::creation(format!(
-                "the protocol `{scheme}://` in bootstrap.servers does not match \
-                 security.protocol={protocol}"
-            )));
-        }
+        self.check_schemes(&protocol)?;
+
         cluster = cluster.set("security.protocol", &protocol);
         if protocol.ends_with("SSL") {
             cluster = self.apply("tls", cluster.tls(self.tls()?));
         }
+
+        if !protocol.starts_with("SASL") {
+            return Ok(cluster);
+        }
         match password {
-            _ if !protocol.starts_with("SASL") => Ok(cluster),
             Some(login) => Ok(cluster.sasl(login)),
             None => self.log_in(cluster, tokens),
         }
+    }
+
+    /// Fails if an address such as `SSL://host:9093` names another protocol than security.protocol.
+    fn check_schemes(&self, protocol: &str) -> KafkaResult<()> {
+        let addresses = self.text("bootstrap.servers").split([',', ' ']);
+        let mismatch = addresses
+            .filter_map(|address| address.split_once("://"))
+            .find(|(scheme, _)| !scheme.eq_ignore_ascii_case(protocol));
+        let Some((scheme, _)) = mismatch else { return Ok(()) };
+
+        let is_known = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+            .contains(&&*scheme.to_ascii_uppercase());
+        let scheme = if is_known { scheme } else { milena_core::config::printable_value(scheme) };
+        Err(KafkaError::creation(format!(
+            "the protocol `{scheme}://` in bootstrap.servers does not match \
+             security.protocol={protocol}"
+        )))
     }
 
     fn tls(&self) -> KafkaResult<Tls> {
@@ -65,6 +71,7 @@ impl NativeClientConfig {
         if !self.flag("enable.ssl.certificate.verification") {
             tls = tls.danger_accept_any_certificate();
         }
+
         match (self.pem("ssl.certificate")?, self.pem("ssl.key")?) {
             (Some(chain), Some(key)) => Ok(tls.identity_pem(chain, key)),
             (None, None) => Ok(tls),
@@ -76,7 +83,9 @@ impl NativeClientConfig {
 
     /// Returns the text of `PREFIX.pem`, or that of the file or folder `PREFIX.location`.
     fn pem(&self, prefix: &str) -> KafkaResult<Option<String>> {
-        match (self.given(&format!("{prefix}.pem")), self.given(&format!("{prefix}.location"))) {
+        let text = self.given(&format!("{prefix}.pem"));
+        let location = self.given(&format!("{prefix}.location"));
+        match (text, location) {
             (Some(text), _) => Ok(Some(text.to_owned())),
             (None, None | Some("probe")) => Ok(None),
             (None, Some(path)) => read_pem(path.as_ref()).map(Some).map_err(|error| {
@@ -92,6 +101,7 @@ impl NativeClientConfig {
     ) -> KafkaResult<ClientConfig> {
         let mechanism = self.text("sasl.mechanisms").to_ascii_uppercase();
         let cluster = cluster.set("sasl.mechanism", &mechanism);
+
         match (mechanism.as_str(), tokens) {
             ("GSSAPI", _) => self.kerberos(cluster),
             ("OAUTHBEARER", _) if self.text("sasl.oauthbearer.method") == "oidc" => {
@@ -115,11 +125,18 @@ impl NativeClientConfig {
     fn kerberos(&self, cluster: ClientConfig) -> KafkaResult<ClientConfig> {
         let service = "sasl.kerberos.service.name";
         let keytab = self.given("sasl.kerberos.keytab");
-        if keytab.or(self.given("sasl.mechanisms")).or(self.given(service)).is_none() {
+
+        // GSSAPI is the default mechanism, so it is also what a program gets that has set no login
+        // at all.
+        let is_intended = keytab.is_some()
+            || self.given("sasl.mechanisms").is_some()
+            || self.given(service).is_some();
+        if !is_intended {
             return Err(KafkaError::creation(
                 "security.protocol needs a login: set sasl.mechanisms",
             ));
         }
+
         let options = match keytab {
             Some(keytab) => format!(
                 "useKeyTab=true keyTab={keytab:?} principal={:?}",
@@ -127,6 +144,7 @@ impl NativeClientConfig {
             ),
             None => "useTicketCache=true".to_owned(),
         };
+
         Ok(cluster
             .set(service, self.text(service))
             .set("sasl.jaas.config", &format!("Krb5LoginModule required {options};")))
@@ -139,30 +157,29 @@ impl NativeClientConfig {
             .filter_map(|pair| pair.trim().split_once('='));
         let mut options: Vec<_> =
             extensions.map(|(key, value)| format!("extension_{key}={value:?}")).collect();
-        options.extend(
-            self.pem("https.ca")?.map(|pem| format!("ssl.truststore.certificates={pem:?}")),
-        );
+        if let Some(pem) = self.pem("https.ca")? {
+            options.push(format!("ssl.truststore.certificates={pem:?}"));
+        }
+
         if self.text("sasl.oauthbearer.grant.type") != "client_credentials" {
             cluster = cluster.set("sasl.oauthbearer.jwt.retriever.class", "JwtBearerJwtRetriever");
         }
-        Ok(self.apply("oidc", cluster).set(
-            "sasl.jaas.config",
-            &format!("OAuthBearerLoginModule required {};", options.join(" ")),
-        ))
+
+        let jaas = format!("OAuthBearerLoginModule required {};", options.join(" "));
+        Ok(self.apply("oidc", cluster).set("sasl.jaas.config", &jaas))
     }
 
     fn unsecured_tokens(&self) -> KafkaResult<Sasl> {
         let option = |key: &str| {
             self.text("sasl.oauthbearer.config").split(' ').find_map(|pair| pair.strip_prefix(key))
         };
+
         let user = option("principal=")
             .ok_or_else(|| KafkaError::creation("sasl.oauthbearer.config needs principal=NAME"))?
             .to_owned();
-        let lifetime = Duration::from_secs(
-            option("lifeSeconds=")
-                .and_then(|text| text.parse::<u32>().ok())
-                .map_or(3600, u64::from),
-        );
+        let seconds = option("lifeSeconds=").and_then(|text| text.parse::<u32>().ok());
+        let lifetime = Duration::from_secs(seconds.map_or(3600, u64::from));
+
         Ok(Sasl::oauthbearer(move || {
             std::future::ready(Ok(Token::unsecured_for_tests(&user, lifetime)))
         }))
@@ -173,6 +190,7 @@ fn read_pem(path: &Path) -> io::Result<String> {
     if !path.is_dir() {
         return fs::read_to_string(path);
     }
+
     // OpenSSL reads `5ed36f99.0`, `5ed36f99.1` and so on, until a file is missing or a link is
     // broken. It trusts no other file of a folder.
     let mut texts = Vec::new();
@@ -182,13 +200,18 @@ fn read_pem(path: &Path) -> io::Result<String> {
             texts.extend((0..u32::MAX).map_while(read));
         }
     }
+
     Ok(texts.join("\n"))
 }
 
 /// Returns the hash in a name such as `5ed36f99.0`, which `openssl rehash` gives to the first
 /// certificate with a subject.
 fn hash_of_first_file(name: &str) -> Option<u32> {
-    u32::from_str_radix(name.strip_suffix(".0").filter(|hash| hash.len() == 8)?, 16).ok()
+    let hash = name.strip_suffix(".0")?;
+    if hash.len() != 8 {
+        return None;
+    }
+    u32::from_str_radix(hash, 16).ok()
 }
 
 #[cfg(test)]

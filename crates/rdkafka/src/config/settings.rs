@@ -26,6 +26,7 @@ impl NativeClientConfig {
             .map(host_and_port)
             .collect();
         let mut cluster = self.apply("client", ClientConfig::new(addresses.join(",")));
+
         for (property, setting) in [
             ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
             ("connections.max.idle.ms", "connections.max.idle.ms"),
@@ -35,12 +36,14 @@ impl NativeClientConfig {
             ),
             ("socket.connection.setup.timeout.ms", "socket.connection.setup.timeout.max.ms"),
         ] {
-            cluster =
-                cluster.set(setting, &self.millis_or_unlimited(property).as_millis().to_string());
+            let millis = self.millis_or_unlimited(property).as_millis();
+            cluster = cluster.set(setting, &millis.to_string());
         }
+
         cluster
     }
 
+    /// Adds the settings of the properties that have this use in `properties.tsv`.
     pub(super) fn apply(&self, usage: &'static str, cluster: ClientConfig) -> ClientConfig {
         self.settings(usage).fold(cluster, |cluster, (key, value)| cluster.set(key, value))
     }
@@ -48,13 +51,18 @@ impl NativeClientConfig {
     pub(crate) fn start_producer(&self, cluster: ClientConfig) -> milena::Result<Producer> {
         engines::start_producer(cluster, |config| {
             self.settings("producer").try_for_each(|(key, value)| config.set(key, value))?;
-            config.idempotence |=
-                config.transactional_id.is_some() && self.given("enable.idempotence").is_none();
+
+            // Transactions need idempotence, so it is on unless the program has turned it off.
+            if config.transactional_id.is_some() && self.given("enable.idempotence").is_none() {
+                config.idempotence = true;
+            }
+            // librdkafka's default is far above the five requests that idempotence allows.
             if !config.idempotence || self.given(MAX_IN_FLIGHT).is_some() {
                 config.client.max_in_flight = self.number(MAX_IN_FLIGHT);
             }
             config.client.allow_auto_create_topics =
                 Some(self.given("allow.auto.create.topics") != Some("false"));
+
             config.linger = self.millis("linger.ms");
             config.batch_size = self.number("batch.size").min(config.max_request_size);
             config.buffer_memory = self
@@ -64,15 +72,17 @@ impl NativeClientConfig {
                 .max(config.max_request_size);
             config.unavailable_partitions_memory_percent = 100;
             config.client.compatibility = Compatibility::Librdkafka;
-            if let (codec @ ("gzip" | "lz4" | "zstd"), level @ 1..) =
-                (self.text("compression.type"), self.number("compression.level"))
-            {
+
+            let codec = self.text("compression.type");
+            let level = self.number("compression.level");
+            if matches!(codec, "gzip" | "lz4" | "zstd") && level > 0 {
                 let level = if codec == "gzip" { level.min(9) } else { level };
                 config.set(&format!("compression.{codec}.level"), &level.to_string())?;
             }
             // Each call has its own timeout. And unlike in Kafka, a record may time out before its
             // request.
             config.max_block = UNLIMITED;
+
             config.delivery_timeout = UNLIMITED;
             config.validate()?;
             self.set_delivery_timeout(config)
@@ -84,6 +94,7 @@ impl NativeClientConfig {
         if config.transactional_id.is_some() {
             config.delivery_timeout = config.delivery_timeout.min(config.transaction_timeout);
         }
+
         if config.delivery_timeout <= config.linger {
             if self.given("linger.ms").is_some() {
                 return Err(ConfigError::Conflict(
@@ -101,6 +112,7 @@ impl NativeClientConfig {
             "error" => OffsetReset::None,
             _ => OffsetReset::Latest,
         };
+
         // Without a group.id, all calls that need the group are refused. So no broker sees this
         // name.
         let builder = Consumer::builder(cluster)
@@ -108,14 +120,17 @@ impl NativeClientConfig {
             .auto_offset_reset(reset)
             .auto_commit(false)
             .set("max.poll.records", &i32::MAX.to_string());
+
         let is_classic = self.text("group.protocol") == "classic";
         let settings =
             self.settings("consumer").chain(self.settings("classic").filter(|_| is_classic));
         let mut builder = settings.fold(builder, |builder, (key, value)| builder.set(key, value));
+
         let session = self.number("session.timeout.ms");
         if is_classic && self.number("heartbeat.interval.ms") >= session {
             builder = builder.set("heartbeat.interval.ms", &session.div_ceil(3).to_string());
         }
+
         builder.build()
     }
 }
@@ -124,6 +139,8 @@ impl NativeClientConfig {
 /// optional.
 fn host_and_port(address: &str) -> String {
     let address = address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/');
+
+    // The colons of an IPv6 address such as `[::1]` do not start a port.
     if address.contains(':') && !address.ends_with(']') {
         address.to_owned()
     } else {

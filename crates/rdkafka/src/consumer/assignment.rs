@@ -20,16 +20,27 @@ use crate::{Offset, Statistics};
 /// polls and commits. In the lock order, it comes after the lock of a queue's decoder.
 pub(super) struct Assignment {
     core: ConsumerHandle,
-    /// The partitions with their start offsets.
-    pub(super) partitions: BTreeMap<TopicPartition, (Offset, Arc<ReadTotals>)>,
+    pub(super) partitions: BTreeMap<TopicPartition, AssignedPartition>,
     /// The last offsets of the asynchronous commits that wait for earlier ones to end.
     pub(super) deferred_commits: RecordOffsets,
     /// The partitions that the program has paused. Like in librdkafka, a pause outlives
     /// assignments.
     paused: BTreeSet<TopicPartition>,
-    /// The partition queues with the number of their handles. They outlive assignments.
-    split: BTreeMap<TopicPartition, (Arc<FetchQueue>, usize)>,
+    /// The partition queues. They outlive assignments.
+    split: BTreeMap<TopicPartition, SplitQueue>,
     limit: UnreadLimit,
+}
+
+pub(super) struct AssignedPartition {
+    /// The offset with which the program has assigned the partition.
+    pub(super) start: Offset,
+    pub(super) totals: Arc<ReadTotals>,
+}
+
+struct SplitQueue {
+    queue: Arc<FetchQueue>,
+    /// How many handles of the queue the program has.
+    handles: usize,
 }
 
 impl Assignment {
@@ -40,6 +51,7 @@ impl Assignment {
         if config.flag("enable.partition.eof") {
             core.report_ends();
         }
+
         Self {
             core: core.clone(),
             partitions: BTreeMap::new(),
@@ -65,12 +77,14 @@ impl Assignment {
         let polled =
             self.core.poll_outcome(queue.partition.as_ref(), &mut Context::from_waker(&waker));
         let Poll::Ready(outcome) = polled else { return None };
+
         Some(match outcome? {
             FetchOutcome::Batches(fetched) => {
                 self.limit.note_fetch(&fetched);
                 self.core.limit_unread(self.limit.bytes());
-                let totals =
-                    self.partitions.get(&fetched.partition).map(|(_, totals)| Arc::clone(totals));
+
+                let assigned = self.partitions.get(&fetched.partition);
+                let totals = assigned.map(|assigned| Arc::clone(&assigned.totals));
                 Ok(FetchDecoder::new(fetched, totals.unwrap_or_default()))
             }
             FetchOutcome::EndReached(name, _) => Err(ReadStop::End(name.partition)),
@@ -86,6 +100,7 @@ impl Assignment {
         }
     }
 
+    /// Pauses or resumes a partition in Milena's consumer. Returns false if that does not have it.
     fn apply_pause(&self, name: &TopicPartition) -> bool {
         if self.paused.contains(name) { self.core.pause(name) } else { self.core.resume(name) }
     }
@@ -113,6 +128,7 @@ impl Assignment {
                 RDKafkaErrorCode::UnknownPartition
             });
         }
+
         // The group may have taken the partition already. The program learns that only in its next
         // poll (behaviour rdkafka_67).
         self.core.seek(name, offset.to_start());
@@ -120,24 +136,25 @@ impl Assignment {
     }
 
     pub(super) fn wake_partition_queues(&self) {
-        self.split.values().for_each(|(queue, _)| queue.notifier.wake_waiters());
+        self.split.values().for_each(|split| split.queue.notifier.wake_waiters());
     }
 
     /// Adds a handle of a partition queue.
     pub(super) fn split(&mut self, name: &TopicPartition) -> Arc<FetchQueue> {
-        let (queue, handles) = self.split.entry(name.clone()).or_insert_with(|| {
+        let split = self.split.entry(name.clone()).or_insert_with(|| {
             let queue = FetchQueue::new(Some(name.clone()), Arc::default());
             self.core.set_queue(name, Some(Arc::clone(&queue.notifier).into()));
-            (Arc::new(queue), 0)
+            SplitQueue { queue: Arc::new(queue), handles: 0 }
         });
-        *handles += 1;
-        Arc::clone(queue)
+
+        split.handles += 1;
+        Arc::clone(&split.queue)
     }
 
     /// Removes a handle of a partition queue. After the last one, the main queue gets the records.
     pub(super) fn join(&mut self, name: &TopicPartition) {
         match self.split.get_mut(name) {
-            Some((_, handles @ 2..)) => *handles -= 1,
+            Some(split) if split.handles > 1 => split.handles -= 1,
             _ => {
                 self.split.remove(name);
                 self.core.set_queue(name, None);
@@ -146,25 +163,33 @@ impl Assignment {
     }
 
     pub(super) fn describe(&self, statistics: &mut Statistics) {
-        for (name, (_, totals)) in &self.partitions {
+        for (name, AssignedPartition { totals, .. }) in &self.partitions {
             let Some(out) = statistics.partition_mut(name) else { continue };
             let status = self.core.status(name);
-            [out.app_offset, out.stored_offset, out.committed_offset, out.eof_offset] =
-                [status.delivered, status.handled, status.committed, status.reported_end]
-                    .map(|offset| offset.unwrap_or(NO_OFFSET));
+
+            out.app_offset = status.delivered.unwrap_or(NO_OFFSET);
+            out.stored_offset = status.handled.unwrap_or(NO_OFFSET);
+            out.committed_offset = status.committed.unwrap_or(NO_OFFSET);
+            out.eof_offset = status.reported_end.unwrap_or(NO_OFFSET);
+
             out.desired = true;
             out.fetch_state =
                 if status.position_in_log.is_some() { "active" } else { "offset-wait" }.to_owned();
             out.fetchq_cnt = status.unread_offsets;
             out.fetchq_size = status.unread_bytes as u64;
-            [out.rxmsgs, out.rxbytes] =
-                [&totals.records, &totals.bytes].map(|total| total.load(Ordering::Relaxed));
+            out.rxmsgs = totals.records.load(Ordering::Relaxed);
+            out.rxbytes = totals.bytes.load(Ordering::Relaxed);
             out.msgs = out.rxmsgs;
+
             if let Some([low, position, high]) = status.position_in_log {
-                [out.lo_offset, out.hi_offset, out.ls_offset] = [low, high, high];
+                out.lo_offset = low;
+                out.hi_offset = high;
+                out.ls_offset = high;
                 out.next_offset = position.saturating_add(status.unread_offsets);
-                [out.consumer_lag, out.consumer_lag_stored] = [status.committed, status.handled]
-                    .map(|offset| (high - offset.unwrap_or(position)).max(0));
+
+                let lag = |offset: Option<i64>| (high - offset.unwrap_or(position)).max(0);
+                out.consumer_lag = lag(status.committed);
+                out.consumer_lag_stored = lag(status.handled);
             }
         }
     }

@@ -5,6 +5,7 @@
 
 pub(super) mod calls;
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -78,18 +79,14 @@ impl FromClientConfig for BaseConsumer {
 
 impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        let client = Client::new(
-            config,
-            config.create_native_config()?,
-            RDKafkaType::RD_KAFKA_CONSUMER,
-            context,
-        )?;
-        let consumer = client
-            .native
-            .config
-            .start_consumer(client.native.cluster.clone())
-            .map_err(KafkaError::creation)?;
+        let properties = config.create_native_config()?;
+        let client = Client::new(config, properties, RDKafkaType::RD_KAFKA_CONSUMER, context)?;
+
+        let cluster = client.native.cluster.clone();
+        let consumer =
+            client.native.config.start_consumer(cluster).map_err(KafkaError::creation)?;
         let core = ConsumerCore::start(&consumer, &client.native);
+
         Ok(Self {
             client,
             core,
@@ -127,10 +124,11 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         topic: &str,
         partition: i32,
     ) -> Option<PartitionQueue<C>> {
-        if self.client.is_forked() {
+        if self.client.is_forked() || partition < 0 {
             return None;
         }
-        let name = (partition >= 0).then(|| TopicPartition::new(topic, partition))?;
+
+        let name = TopicPartition::new(topic, partition);
         let queue = self.core.assignment.lock().split(&name);
         Some(PartitionQueue { consumer: Arc::clone(self), name, queue })
     }
@@ -139,10 +137,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     /// not call the consumer.
     pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
         self.polls().set_callback(callback);
-        self.core
-            .group()
-            .consumer()
-            .watch_main_queue(Arc::clone(&self.core.events.notifier).into());
+        let waker = Arc::clone(&self.core.events.notifier).into();
+        self.core.group().consumer().watch_main_queue(waker);
         self.polls().notify();
     }
 
@@ -152,14 +148,16 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             return Err(KafkaError::Global(RDKafkaErrorCode::Fatal));
         }
         let Some(consumer) = self.consumer.lock().take() else { return Ok(()) };
+
         let mut assignment = self.core.assignment();
         // Other threads may still read their queues, and a commit in the hook would lack those
         // records.
         for name in assignment.partitions() {
             self.core.group().consumer().pause(name);
         }
-        let must_revoke = self.core.group().is_member() && assignment.count() > 0
-            || self.owes_empty_revocation.load(Ordering::Relaxed);
+
+        let has_partitions = self.core.group().is_member() && assignment.count() > 0;
+        let must_revoke = has_partitions || self.owes_empty_revocation.load(Ordering::Relaxed);
         // Do not run the callback during a panic, because a second panic would abort the process.
         if must_revoke && !std::thread::panicking() {
             self.context().rebalance(
@@ -169,21 +167,28 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             );
         }
         _ = self.core.change_assignment(|_| true, &TopicPartitionList::new());
+
+        self.close_in_background(consumer);
+        Ok(())
+    }
+
+    /// Starts the task that waits for the commits, and then leaves the group.
+    fn close_in_background(&self, consumer: GroupConsumer) {
         let has_duties = self.core.group().is_member() || self.core.pending_commits() > 0;
         let core = Arc::clone(&self.core);
         let exit_delay = has_duties.then(ExitDelay::new);
         let close_at = Instant::now() + CLOSE_TIMEOUT;
+
         _ = self.closing.set(self.core.runtime.spawn(async move {
             // The rest of the time is for leaving the group. The commits continue meanwhile.
             _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.wait_for_commits()).await;
-            if let Err(error) =
-                consumer.close(close_at.saturating_duration_since(Instant::now())).await
-            {
+
+            let time_left = close_at.saturating_duration_since(Instant::now());
+            if let Err(error) = consumer.close(time_left).await {
                 core.events.explain(error);
             }
             drop(exit_delay);
         }));
-        Ok(())
     }
 
     /// Whether the close is complete.
@@ -217,18 +222,18 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         if self.client.is_forked() {
             return Some(Err(KafkaError::MessageConsumptionFatal(RDKafkaErrorCode::Fatal)));
         }
-        if queue.partition.is_none()
+
+        let is_main_queue = queue.partition.is_none();
+        if is_main_queue
             && self.polls().is_notified()
             && let ControlFlow::Break(error) = self.run_callbacks()
         {
             return error.map(Err);
         }
-        if queue.partition.is_some()
-            && self.core.take_stalled_rebalance()
-            && !self.callbacks.is_locked()
-        {
+        if !is_main_queue && self.core.take_stalled_rebalance() && !self.callbacks.is_locked() {
             self.report_stalled_rebalance();
         }
+
         Some(match self.core.pop(queue)? {
             Ok(record) => Ok(BorrowedMessage::new(record, None)),
             Err(ReadStop::End(partition)) => Err(KafkaError::PartitionEOF(partition)),
@@ -256,11 +261,15 @@ impl<C: ConsumerContext> BaseConsumer<C> {
     fn run_callbacks(&self) -> ControlFlow<Option<KafkaError>> {
         let Some(running) = self.callbacks.try_lock() else { return ControlFlow::Continue(()) };
         self.polls().take_notification();
+
         let result = match self.handle_client_events().and_then(|()| self.handle_group_event()) {
             Ok(false) => ControlFlow::Continue(()),
             ended => ControlFlow::Break(ended.err()),
         };
         drop(running);
+
+        // Another poll may have failed to get the lock meanwhile, and after a break more callbacks
+        // may be due. So wake the polls again.
         if result.is_break() || self.polls().is_notified() {
             self.polls().notify();
         }
@@ -274,12 +283,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
                     self.context().commit_callback(result, &offsets);
                 }
                 ClientEvent::Failure(error) if self.core.is_reading() => {
-                    return Err(self
-                        .client
-                        .fatal_error()
-                        .map_or(KafkaError::MessageConsumption(error.code()), |(code, _)| {
-                            KafkaError::MessageConsumptionFatal(code)
-                        }));
+                    return Err(match self.client.fatal_error() {
+                        Some((code, _)) => KafkaError::MessageConsumptionFatal(code),
+                        None => KafkaError::MessageConsumption(error.code()),
+                    });
                 }
                 _ => {}
             }
@@ -292,15 +299,18 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         if self.is_closing() {
             return Ok(false);
         }
+
         if self.core.group().take_overdue_poll() {
             let reason = "the consumer has left its group, because the program has not polled for \
                 max.poll.interval.ms";
             let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
             return Err(KafkaError::MessageConsumption(self.client.explain(error)));
         }
+
         if !self.complete_revocation() {
             return Ok(false);
         }
+
         match self.core.group_event() {
             Some(GroupEvent::Rebalance(event)) => {
                 self.rebalance(&event);
@@ -322,9 +332,12 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     /// The protocol with which the consumer joins its group; `None` without a subscription.
     fn configured_protocol(&self) -> RebalanceProtocol {
+        if !self.core.is_managed() {
+            return RebalanceProtocol::None;
+        }
+
         let config = &self.client.native.config;
         match (config.text("group.protocol"), config.text("partition.assignment.strategy").trim()) {
-            _ if !self.core.is_managed() => RebalanceProtocol::None,
             ("consumer", _) | (_, "cooperative-sticky") => RebalanceProtocol::Cooperative,
             _ => RebalanceProtocol::Eager,
         }
@@ -354,31 +367,30 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             }
         };
         let is_assignment = matches!(event, RebalanceEvent::Assigned(_));
-        if !is_assignment
-            && partitions.is_empty()
-            && !self.owes_empty_revocation.load(Ordering::Relaxed)
-        {
+
+        // The program sees an empty revocation only after an empty assignment.
+        let is_empty_revocation = !is_assignment && partitions.is_empty();
+        if is_empty_revocation && !self.owes_empty_revocation.load(Ordering::Relaxed) {
             self.core.group().complete_rebalance_event(event, true);
             return;
         }
+
         self.has_joined.store(true, Ordering::Relaxed);
         let is_eager = self.configured_protocol() == RebalanceProtocol::Eager;
-        self.owes_empty_revocation
-            .store(is_assignment && is_eager && partitions.is_empty(), Ordering::Relaxed);
+        let owes_revocation = is_assignment && is_eager && partitions.is_empty();
+        self.owes_empty_revocation.store(owes_revocation, Ordering::Relaxed);
         self.core.note_membership();
+
         // Keep new partitions paused until the program has assigned them.
         for name in partitions {
             self.core.group().consumer().pause(name);
         }
+
         self.core.awaits_assignment_change.store(true, Ordering::Release);
         self.is_assignment_lost.store(matches!(event, RebalanceEvent::Lost(_)), Ordering::Relaxed);
-        self.context().rebalance(
-            self,
-            code,
-            &mut TopicPartitionList::of(
-                partitions.iter().map(|name| (name.clone(), Offset::Invalid)),
-            ),
-        );
+        let offsets = partitions.iter().map(|name| (name.clone(), Offset::Invalid));
+        self.context().rebalance(self, code, &mut TopicPartitionList::of(offsets));
+
         if is_assignment {
             self.core.group().complete_rebalance_event(event, true);
         } else {
@@ -393,18 +405,18 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         if self.core.awaits_assignment_change.load(Ordering::Acquire) {
             return false;
         }
+
         let event = self.open_revocation.lock().take();
         if let Some(
             event @ (RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions)),
         ) = &event
         {
             self.is_assignment_lost.store(false, Ordering::Relaxed);
-            _ = self.core.change_assignment(
-                |name| partitions.binary_search(name).is_ok(),
-                &TopicPartitionList::new(),
-            );
+            let is_revoked = |name: &TopicPartition| partitions.binary_search(name).is_ok();
+            _ = self.core.change_assignment(is_revoked, &TopicPartitionList::new());
             self.core.group().complete_rebalance_event(event, true);
         }
+
         true
     }
 
@@ -417,6 +429,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         if self.client.is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
+
         // After `unsubscribe`, the group must take its partitions back before the program can
         // assign partitions manually.
         let is_leaving = || {
@@ -425,19 +438,20 @@ impl<C: ConsumerContext> BaseConsumer<C> {
                     || self.owes_empty_revocation.load(Ordering::Relaxed))
         };
         let is_for_callback = self.callbacks.is_locked()
-            || self.core.awaits_assignment_change.load(Ordering::Acquire)
-                && self.open_revocation.lock().is_none();
+            || (self.core.awaits_assignment_change.load(Ordering::Acquire)
+                && self.open_revocation.lock().is_none());
+
         if added.count() > 0 && is_leaving() && !is_for_callback {
             let left = self.polls().wait(Some(Instant::now() + CLOSE_TIMEOUT), || {
                 _ = self.run_callbacks();
                 (!is_leaving()).then_some(())
             });
-            left.ok_or_else(|| {
-                KafkaError::Subscription(
-                    "cannot assign partitions: the consumer has not left its group yet".to_owned(),
-                )
-            })?;
+            if left.is_none() {
+                let reason = "cannot assign partitions: the consumer has not left its group yet";
+                return Err(KafkaError::Subscription(reason.to_owned()));
+            }
         }
+
         self.core.change_assignment(|_| replaces, added)
     }
 
@@ -448,27 +462,32 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         offsets: impl FnOnce(&Assignment) -> KafkaResult<RecordOffsets>,
     ) -> KafkaResult<FailedPartitions> {
         self.core.check_group().map_err(KafkaError::ConsumerCommit)?;
+
         let mut assignment = self.core.assignment.lock();
         let offsets = match (offsets(&assignment), mode) {
+            // An asynchronous commit reports its error only to the callback.
             (Err(error), CommitMode::Async) => {
                 self.core.events.push(ClientEvent::Commit(Err(error), TopicPartitionList::new()));
                 return Ok(FailedPartitions::default());
             }
             (offsets, _) => offsets?,
         };
+
         if matches!(mode, CommitMode::Async) {
             self.core.commit_async(&mut assignment, offsets);
             return Ok(FailedPartitions::default());
         }
+
         let Some(commit) = self.core.commit(&mut assignment, offsets) else {
             return Ok(FailedPartitions::default());
         };
         drop(assignment);
-        let result =
-            self.client.wait(self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT), commit);
-        result
-            .and_then(Result::ok)
-            .ok_or(KafkaError::ConsumerCommit(RDKafkaErrorCode::OperationTimedOut))
+
+        let deadline = self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT);
+        match self.client.wait(deadline, commit) {
+            Some(Ok(failed)) => Ok(failed),
+            _ => Err(KafkaError::ConsumerCommit(RDKafkaErrorCode::OperationTimedOut)),
+        }
     }
 
     /// Blocks until Milena's consumer has looked up offsets.
@@ -477,13 +496,12 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         timeout: Timeout,
         call: impl Future<Output = milena::Result<T>>,
     ) -> KafkaResult<T> {
-        let result = self
-            .client
-            .wait(timeout.deadline(), call)
-            .ok_or_else(|| RDKafkaError::timed_out("offsets"));
-        result
-            .and_then(|result| Ok(result?))
-            .map_err(|error| KafkaError::MetadataFetch(self.client.explain(error)))
+        let error = match self.client.wait(timeout.deadline(), call) {
+            Some(Ok(offsets)) => return Ok(offsets),
+            Some(Err(error)) => error.into(),
+            None => RDKafkaError::timed_out("offsets"),
+        };
+        Err(KafkaError::MetadataFetch(self.client.explain(error)))
     }
 }
 
@@ -498,7 +516,9 @@ impl<C: ConsumerContext> Drop for BaseConsumer<C> {
         if self.core.events.process.is_forked() {
             return;
         }
+
         _ = self.close_queue();
+
         let timeout =
             if Handle::try_current().is_ok() { ASYNC_DROP_TIMEOUT } else { CLOSE_TIMEOUT };
         if let Some(closing) = self.closing.take()
@@ -586,8 +606,9 @@ pub trait ConsumerContext: ClientContext + Sized {
             other => Rebalance::Error(KafkaError::Rebalance(other)),
         };
         self.pre_rebalance(consumer, &change);
+
         // This fits both protocols, because an eager rebalance revokes all partitions first.
-        let changed = std::collections::BTreeSet::from_iter(partitions.partitions());
+        let changed = BTreeSet::from_iter(partitions.partitions());
         let applied = match change {
             Rebalance::Assign(added) => {
                 consumer.core.change_assignment(|name| changed.contains(name), added)
@@ -597,7 +618,12 @@ pub trait ConsumerContext: ClientContext + Sized {
                 .change_assignment(|name| changed.contains(name), &TopicPartitionList::new()),
             Rebalance::Error(_) => consumer.unassign(),
         };
-        self.post_rebalance(consumer, &applied.map_or_else(Rebalance::Error, |()| change));
+
+        let outcome = match applied {
+            Ok(()) => change,
+            Err(error) => Rebalance::Error(error),
+        };
+        self.post_rebalance(consumer, &outcome);
     }
 
     /// Runs before the assignment changes. It can commit revoked partitions, and set the start

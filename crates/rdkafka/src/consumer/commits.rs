@@ -36,7 +36,10 @@ impl FailedPartitions {
     /// partition that the member still owns.
     pub(super) fn result(&self) -> KafkaResult<()> {
         let worst = self.0.values().min_by_key(|code| **code == RDKafkaErrorCode::AssignmentLost);
-        worst.map_or(Ok(()), |code| Err(KafkaError::ConsumerCommit(*code)))
+        match worst {
+            Some(code) => Err(KafkaError::ConsumerCommit(*code)),
+            None => Ok(()),
+        }
     }
 
     /// Gives each element of the list the result of its partition.
@@ -75,6 +78,7 @@ impl ConsumerCore {
         if self.events.process.is_forked() {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::Fatal));
         }
+
         let assignment = self.assignment.lock();
         // A lost partition stays in the program's assignment until its callback runs. Until then,
         // storing a plain offset succeeds, but the offset is never committed.
@@ -91,6 +95,7 @@ impl ConsumerCore {
             Some((name.clone(), self.group().stored_offset(name, CommitTrigger::Call)?))
         };
         let stored = assignment.partitions.keys().filter_map(stored_of).collect();
+
         // Lost partitions have no stored offsets any more, which must not look like a successful
         // commit.
         if self.group().has_lost_partitions() && !assignment.partitions.is_empty() {
@@ -105,16 +110,17 @@ impl ConsumerCore {
         if self.stores_automatically {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument));
         }
+
         let mut offsets = list.to_commit();
         let mut results = Vec::new();
         list.update(|name, value| {
-            let Some(result) = offsets.remove(name).map(|offset| self.store(name, &offset, None))
-            else {
-                return;
-            };
+            let Some(offset) = offsets.remove(name) else { return };
+            let result = self.store(name, &offset, None);
             value.error = result.as_ref().err().and_then(KafkaError::rdkafka_error_code);
             results.push(result);
         });
+
+        // One stored offset is enough for the call to succeed.
         results.into_iter().reduce(Result::or).unwrap_or(Ok(()))
     }
 
@@ -128,6 +134,7 @@ impl ConsumerCore {
         if !self.commits_automatically {
             return;
         }
+
         let included = assignment.partitions.keys().filter(|name| is_included(name));
         let changed = included
             .filter_map(|name| Some((name.clone(), self.group().stored_offset(name, occasion)?)));
@@ -145,9 +152,9 @@ impl ConsumerCore {
         offsets: RecordOffsets,
     ) {
         // An offset that is going to be refused must not replace a valid one.
-        if self.pending_commits() >= COMMITS_MAX
-            && offsets.iter().all(|(name, (_, origin))| self.group().is_current(name, *origin))
-        {
+        let must_defer = self.pending_commits() >= COMMITS_MAX
+            && offsets.iter().all(|(name, (_, origin))| self.group().is_current(name, *origin));
+        if must_defer {
             assignment.deferred_commits.extend(offsets);
         } else {
             self.commit(assignment, offsets);
@@ -164,6 +171,7 @@ impl ConsumerCore {
         if offsets.is_empty() {
             return None;
         }
+
         self.start_deferred_commits(assignment);
         Some(self.start_commit(offsets))
     }
@@ -178,12 +186,14 @@ impl ConsumerCore {
         let sent: OffsetsByPartition =
             offsets.iter().map(|(name, (offset, _))| (name.clone(), offset.clone())).collect();
         let core = Arc::clone(self);
+
         let mut number = 0;
         self.commits.send_modify(|pending| {
             pending.last_number += 1;
             number = pending.last_number;
             pending.numbers.insert(number);
         });
+
         let result = engines::commit(&self.control, offsets);
         self.runtime.spawn(async move {
             let failed = core.explain_failures(&sent, result.await);
@@ -191,6 +201,7 @@ impl ConsumerCore {
                 TopicPartitionList::of(sent.keys().map(|name| (name.clone(), Offset::Invalid)));
             failed.mark(&list);
             core.events.push(ClientEvent::Commit(failed.result(), list.with_committed(&sent)));
+
             if core.pending_commits() <= COMMITS_MAX {
                 core.start_deferred_commits(&mut core.assignment.lock());
             }
@@ -213,6 +224,7 @@ impl ConsumerCore {
                 return FailedPartitions(sent.keys().map(|name| (name.clone(), code)).collect());
             }
         };
+
         let mut failed = FailedPartitions::default();
         let mut explained = Vec::new();
         for (name, error) in errors {

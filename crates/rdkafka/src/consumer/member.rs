@@ -1,4 +1,5 @@
-//! [`ConsumerCore`]: a consumer without its context. It has the subscription and the assignment, and runs the timers.
+//! [`ConsumerCore`]: a consumer without its context. It has the subscription and the assignment,
+//! and runs the timers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use regex_lite::Regex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::assignment::Assignment;
+use super::assignment::{AssignedPartition, Assignment};
 use super::queues::{FetchQueue, ReadResult};
 use crate::client::{ClientEvent, EventQueue, NativeClient};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
@@ -65,6 +66,7 @@ impl ConsumerCore {
         group.convert(Handling::Librdkafka {
             stores_on_delivery: config.flag("enable.auto.offset.store"),
         });
+
         let assignment = Mutex::new(Assignment::new(group.consumer(), config));
         let core = Arc::new(Self {
             control,
@@ -83,17 +85,20 @@ impl ConsumerCore {
             stalled_checks: AtomicU32::new(0),
             last_membership: Mutex::default(),
         });
+
         _ = client.group.set(consumer.control());
         client.start_events(core.group().consumer().client());
         if !config.flag("allow.auto.create.topics") {
             client.spawn(Arc::clone(&core).report_missing_topics());
         }
+
         let committer = Arc::clone(&core);
-        let checker = Arc::clone(&core);
         client.repeat(config.millis("auto.commit.interval.ms"), move || {
             committer.auto_commit(&mut committer.assignment.lock(), CommitTrigger::Timer, |_| true);
         });
+        let checker = Arc::clone(&core);
         client.repeat(config.millis("max.poll.interval.ms") / 4, move || checker.check_polls());
+
         core.events.notifier.notify();
         core
     }
@@ -142,11 +147,13 @@ impl ConsumerCore {
         if self.has_polled.swap(false, Ordering::Relaxed) {
             self.note_poll();
         }
+
         if self.group().has_rebalance_event() {
             self.stalled_checks.fetch_add(1, Ordering::Relaxed);
         } else {
             self.stalled_checks.store(0, Ordering::Relaxed);
         }
+
         self.events.notifier.notify();
         self.assignment.lock().wake_partition_queues();
     }
@@ -162,6 +169,7 @@ impl ConsumerCore {
     pub(super) fn pop(&self, queue: &FetchQueue) -> Option<ReadResult> {
         self.has_polled.store(true, Ordering::Relaxed);
         let mut decoder = queue.decoder.lock();
+
         loop {
             let now = decoder.recent_time.get(|| engines::now(&self.control));
             if !self.group().is_readable(now) {
@@ -170,9 +178,11 @@ impl ConsumerCore {
                     return None;
                 }
             }
+
             if let Some(next) = decoder.next() {
                 return Some(next);
             }
+
             *decoder = match self.assignment.lock().next_fetch(queue)? {
                 Ok(next) => next,
                 Err(stop) => return Some(Err(stop)),
@@ -188,6 +198,7 @@ impl ConsumerCore {
         let waker = Waker::from(Arc::clone(&self.events.notifier));
         let event = self.group().poll_membership(&mut Context::from_waker(&waker));
         self.note_poll();
+
         let Poll::Ready(event) = event else { return None };
         event
     }
@@ -198,18 +209,21 @@ impl ConsumerCore {
         loop {
             let changed = self.group().consumer().metadata().listen();
             let view = self.metadata.view();
+
             let is_missing = |topic: &&String| {
                 view.topic_errors.get(topic.as_str())
                     == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
             };
             let missing: BTreeSet<_> =
                 self.subscription.lock().iter().filter(is_missing).cloned().collect();
+
             for topic in missing.difference(&reported) {
                 self.events.push(ClientEvent::Failure(RDKafkaError::new(
                     RDKafkaErrorCode::UnknownTopicOrPartition,
                     format!("the subscribed topic `{topic}` does not exist"),
                 )));
             }
+
             reported = missing;
             changed.await;
         }
@@ -233,12 +247,14 @@ impl ConsumerCore {
     ) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let selection = selection_of(topics).map_err(KafkaError::Subscription)?;
+
         // While a revocation is open, only the program may unassign.
         if !self.is_managed() && !self.awaits_assignment_change.load(Ordering::Acquire) {
             self.change_assignment(|_| true, &TopicPartitionList::new())?;
         } else if revokes_all {
             self.group().select(None);
         }
+
         *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
         self.group().select(Some(selection));
         self.note_poll();
@@ -249,6 +265,7 @@ impl ConsumerCore {
         if self.events.process.is_forked() {
             return;
         }
+
         if self.is_managed() {
             self.subscription.lock().clear();
             self.group().select(None);
@@ -257,13 +274,9 @@ impl ConsumerCore {
     }
 
     pub(super) fn assignment(&self) -> TopicPartitionList {
-        TopicPartitionList::of(
-            self.assignment
-                .lock()
-                .partitions
-                .iter()
-                .map(|(name, (start, _))| (name.clone(), *start)),
-        )
+        let assignment = self.assignment.lock();
+        let partitions = assignment.partitions.iter();
+        TopicPartitionList::of(partitions.map(|(name, assigned)| (name.clone(), assigned.start)))
     }
 
     /// Removes partitions after their last auto-commit, and then adds others.
@@ -276,18 +289,21 @@ impl ConsumerCore {
         added: &TopicPartitionList,
     ) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
+
         let is_managed = self.is_managed();
         let core = self.group().consumer();
         let assignment = &mut *self.assignment.lock();
-        if added
-            .partitions()
-            .any(|name| assignment.partitions.contains_key(name) && !is_removed(name))
-        {
+
+        let stays_assigned =
+            |name: &TopicPartition| assignment.partitions.contains_key(name) && !is_removed(name);
+        if added.partitions().any(stays_assigned) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Conflict.c_name()));
         }
+
         if self.awaits_assignment_change.swap(false, Ordering::AcqRel) {
             self.events.notifier.notify();
         }
+
         // The pause comes first, so that no other thread gets a record that the commit lacks.
         for name in assignment.partitions.keys().filter(|name| is_removed(name)) {
             core.pause(name);
@@ -295,20 +311,21 @@ impl ConsumerCore {
         self.start_deferred_commits(assignment);
         self.auto_commit(assignment, CommitTrigger::Unassignment, &is_removed);
         assignment.partitions.retain(|name, _| !is_removed(name));
+
         let added = Vec::from_iter(added.offsets().filter(|(name, _)| name.partition >= 0));
         for &(name, start) in &added {
             let start = if start == Offset::Invalid { Offset::Stored } else { start };
-            assignment.partitions.insert(name.clone(), (start, Arc::default()));
+            let assigned = AssignedPartition { start, totals: Arc::default() };
+            assignment.partitions.insert(name.clone(), assigned);
         }
+
         if !is_managed {
-            core.assign(
-                assignment
-                    .partitions
-                    .iter()
-                    .map(|(name, (start, _))| (name.clone(), start.to_start()))
-                    .collect(),
-            );
+            let partitions = assignment.partitions.iter();
+            let starts =
+                partitions.map(|(name, assigned)| (name.clone(), assigned.start.to_start()));
+            core.assign(starts.collect());
         }
+
         for (name, start) in added {
             // A partition may be lost while its callback runs. The next callback then revokes it.
             if !assignment.start(name, start) {
@@ -317,6 +334,7 @@ impl ConsumerCore {
                 )));
             }
         }
+
         Ok(())
     }
 
@@ -325,18 +343,21 @@ impl ConsumerCore {
         let mut statistics = client.statistics(&self.metadata, &metrics);
         let assignment = self.assignment.lock();
         assignment.describe(&mut statistics);
-        let join_state = match (self.group().is_member(), self.control.group_metadata().generation)
-        {
+
+        let is_member = self.group().is_member();
+        let generation = self.control.group_metadata().generation;
+        let join_state = match (is_member, generation) {
             (false, _) => "init",
             (true, ..=0) => "wait-join",
             (true, _) => "steady",
         };
         let is_up = statistics.brokers.values().any(|broker| broker.state == "UP");
+        let seconds_since_rebalance = metrics.get("last-rebalance-seconds-ago").unwrap_or(0.0);
+
         statistics.cgrp = self.has_group.then(|| ConsumerGroup {
             state: if is_up { "up" } else { "query-coord" }.to_owned(),
             join_state: join_state.to_owned(),
-            rebalance_age: (metrics.get("last-rebalance-seconds-ago").unwrap_or(0.0).max(0.0) * 1e3)
-                as i64,
+            rebalance_age: (seconds_since_rebalance.max(0.0) * 1e3) as i64,
             rebalance_cnt: metrics.get("rebalance-total").unwrap_or(0.0) as i64,
             assignment_size: assignment.partitions.len() as i32,
             ..Default::default()
@@ -350,11 +371,13 @@ fn selection_of(topics: &[&str]) -> Result<TopicSelection, String> {
     if topics.is_empty() || topics.contains(&"") {
         return Err("a subscription needs topics, and their names must not be empty".to_owned());
     }
+
     let names: BTreeSet<Arc<str>> = topics.iter().map(|&topic| topic.into()).collect();
     let patterns = topics.iter().filter(|topic| topic.starts_with('^')).map(|pattern| {
         Regex::new(pattern).map_err(|error| format!("invalid topic pattern `{pattern}`: {error}"))
     });
     let patterns = patterns.collect::<Result<Vec<_>, _>>()?;
+
     if patterns.is_empty() {
         return Ok(TopicSelection::Names(names.into_iter().collect()));
     }

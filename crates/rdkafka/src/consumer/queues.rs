@@ -17,6 +17,7 @@ use crate::notifier::Notifier;
 
 /// What a queue returns instead of a record.
 pub(super) enum ReadStop {
+    /// The queue has reached the end of this partition.
     End(i32),
     Failed(milena::Error),
 }

@@ -59,6 +59,8 @@ impl RDKafkaErrorCode {
             }
             code => format!("{code:?}"),
         };
+
+        // Split the name into words: `QueueFull` becomes `Queue full`.
         let mut text = "Local: ".to_owned();
         for letter in name.chars() {
             if letter.is_uppercase() && text.ends_with(char::is_lowercase) {

@@ -50,18 +50,21 @@ pub trait Headers {
     where
         Self: Sized,
     {
-        HeadersIter(self, 0..self.count())
+        HeadersIter { headers: self, indexes: 0..self.count() }
     }
 }
 
 /// Iterates over [`Headers`].
-pub struct HeadersIter<'a, H>(&'a H, Range<usize>);
+pub struct HeadersIter<'a, H> {
+    headers: &'a H,
+    indexes: Range<usize>,
+}
 
 impl<'a, H: Headers> Iterator for HeadersIter<'a, H> {
     type Item = Header<'a, &'a [u8]>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.0.try_get(self.1.next()?)
+        self.headers.try_get(self.indexes.next()?)
     }
 }
 
@@ -119,6 +122,7 @@ impl OwnedHeaders {
         let BorrowedHeaders { keys, values, spans } = &mut *self.0;
         let key_at = keys.len();
         let value_at = values.len();
+
         keys.push_str(header.key);
         values.extend_from_slice(header.value.map_or(&[], V::to_bytes));
         spans.push((key_at..keys.len(), header.value.map(|_| value_at..values.len())));

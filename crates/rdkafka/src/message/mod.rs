@@ -129,13 +129,9 @@ impl BorrowedMessage<'_> {
     /// Returns the offset to commit when this record is handled.
     pub(crate) fn next_offset(&self) -> (TopicPartition, (OffsetAndMetadata, RecordOrigin)) {
         let ConsumerRecord { topic, partition, offset, leader_epoch, .. } = &self.record;
-        (
-            TopicPartition::new(Arc::clone(topic), *partition),
-            (
-                OffsetAndMetadata::from(offset + 1).leader_epoch(*leader_epoch),
-                milena::engines::record_origin(&self.record),
-            ),
-        )
+        let name = TopicPartition::new(Arc::clone(topic), *partition);
+        let next = OffsetAndMetadata::from(offset + 1).leader_epoch(*leader_epoch);
+        (name, (next, milena::engines::record_origin(&self.record)))
     }
 
     /// Returns the size of the key in bytes.
@@ -150,8 +146,10 @@ impl BorrowedMessage<'_> {
 
     /// Copies the record.
     pub fn detach(&self) -> OwnedMessage {
-        let [payload, key] = [self.payload(), self.key()].map(|bytes| bytes.map(Vec::from));
+        let payload = self.payload().map(Vec::from);
+        let key = self.key().map(Vec::from);
         let headers = self.headers().map(BorrowedHeaders::detach);
+
         OwnedMessage::new(
             payload,
             key,

@@ -23,7 +23,7 @@ use super::{
     DefaultProducerContext, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer,
     ProducerContext, PurgeConfig,
 };
-use crate::client::Client;
+use crate::client::{Client, lookups};
 use crate::config::{FromClientConfig, FromClientConfigAndContext};
 use crate::enums::RDKafkaType;
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
@@ -71,17 +71,13 @@ impl<C: ProducerContext<Part>, Part: Partitioner> FromClientConfigAndContext<C>
     for BaseProducer<C, Part>
 {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        let client = Client::new(
-            config,
-            config.create_native_config()?,
-            RDKafkaType::RD_KAFKA_PRODUCER,
-            context,
-        )?;
-        let queue = ProduceQueue::start(
-            &client.native,
-            client.context().get_custom_partitioner().is_some(),
-        )?;
+        let properties = config.create_native_config()?;
+        let client = Client::new(config, properties, RDKafkaType::RD_KAFKA_PRODUCER, context)?;
+
+        let has_partitioner = client.context().get_custom_partitioner().is_some();
+        let queue = ProduceQueue::start(&client.native, has_partitioner)?;
         let reports_successes = !client.native.config.flag("delivery.report.only.error");
+
         Ok(Self {
             client,
             queue,
@@ -102,6 +98,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         if self.client.is_forked() {
             return Err((KafkaError::MessageProduction(RDKafkaErrorCode::Fatal), record));
         }
+
         let (mut given, opaque) = record.split();
         let record = Record {
             partition: given.partition.filter(|id| *id != PARTITION_UA),
@@ -110,30 +107,34 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
             value: given.payload.map(P::to_bytes),
             ..Record::to(given.topic)
         };
+
         let opaque = opaque.into_ptr();
         let queued = self
             .with_partitioner(|custom| self.queue.push(record, &mut given.headers, opaque, custom));
-        // SAFETY: the queue has not taken the pointer.
+
         queued.map_err(|code| {
-            (
-                KafkaError::MessageProduction(code),
-                given.with_opaque(unsafe { IntoOpaque::from_ptr(opaque) }),
-            )
+            // SAFETY: the queue has not taken the pointer.
+            let opaque = unsafe { IntoOpaque::from_ptr(opaque) };
+            (KafkaError::MessageProduction(code), given.with_opaque(opaque))
         })
     }
 
     /// Runs callbacks until the timeout has passed. Without a timeout, returns after the first
     /// ones.
     pub fn poll<T: Into<Timeout>>(&self, timeout: T) {
-        match timeout.into() {
-            _ if self.client.is_forked() => {}
-            timeout if timeout.duration().is_zero() => _ = self.run_callbacks(),
-            timeout => {
-                _ = self.polls().wait(timeout.deadline(), || {
-                    (self.run_callbacks() && timeout == Timeout::Never).then_some(())
-                });
-            }
+        let timeout = timeout.into();
+        if self.client.is_forked() {
+            return;
         }
+        if timeout.duration().is_zero() {
+            self.run_callbacks();
+            return;
+        }
+
+        self.polls().wait(timeout.deadline(), || {
+            let has_run = self.run_callbacks();
+            (has_run && timeout == Timeout::Never).then_some(())
+        });
     }
 
     fn polls(&self) -> &Notifier {
@@ -144,6 +145,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         let Some(custom) = self.client.context().get_custom_partitioner() else {
             return call(None);
         };
+
         call(Some(&|topic: &TopicInfo, key: Option<&[u8]>| {
             custom.partition(&topic.name, key, topic.partitions.len() as i32, |id| {
                 topic.available.contains(&id)
@@ -158,11 +160,15 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         }
         let Some(mut reports) = self.reports.try_lock() else { return false };
         self.polls().take_notification();
+
+        // The background task cannot call the context's partitioner, so the held records that need
+        // it are released here.
         self.with_partitioner(|custom| {
             if custom.is_some() {
                 self.queue.release_held(custom);
             }
         });
+
         // Callbacks and other threads may send more records meanwhile. Without this limit, a poll
         // or a flush could run forever.
         let mut reports_left = self.queue.unreported();
@@ -173,6 +179,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
             let events =
                 self.client.handle_events(|| self.queue.statistics(&self.client.native)).count();
             has_run |= events > 0 || !reports.is_empty();
+
             has_more = reports.len() >= REPORTS_MAX;
             reports_left = reports_left.saturating_sub(reports.len());
             if has_more && reports_left == 0 {
@@ -181,6 +188,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
                 self.polls().notify();
                 has_more = false;
             }
+
             for (result, opaque) in reports.drain(..).map(DeliveryReport::into_result) {
                 // SAFETY: `send` has made the pointer of this type, and each record has one report.
                 let opaque = unsafe { C::DeliveryOpaque::from_ptr(opaque) };
@@ -189,8 +197,10 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
                 }
             }
         }
+
         self.queue.end_reports();
         drop(reports);
+
         // A thread that was woken in the meantime could not get the lock and has gone back to
         // waiting, so wake it again.
         if self.polls().is_notified() {
@@ -212,12 +222,9 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
     }
 
     fn transactions(&self) -> KafkaResult<&Arc<TransactionHandle>> {
-        self.client
-            .native
-            .events
-            .process
-            .check()
-            .map_err(|error| KafkaError::Transaction(error.into()))?;
+        let process = self.client.native.events.process;
+        process.check().map_err(|error| KafkaError::Transaction(error.into()))?;
+
         self.queue.core().transactions().ok_or_else(|| {
             KafkaError::Transaction(RDKafkaError::new(
                 RDKafkaErrorCode::NotConfigured,
@@ -234,11 +241,15 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         let error = match self.client.wait(deadline, call(self.transactions()?)) {
             Some(Ok(())) => return Ok(()),
             Some(Err(error)) => milena::Error::from(error).into(),
-            None => RDKafkaError::timed_out(&crate::client::lookups::with_failures(
-                "the transaction coordinator",
-                &self.queue.core().metadata().view(),
-            )),
+            None => {
+                let view = self.queue.core().metadata().view();
+                RDKafkaError::timed_out(&lookups::with_failures(
+                    "the transaction coordinator",
+                    &view,
+                ))
+            }
         };
+
         if error.is_fatal() {
             self.client.native.events.set_fatal(error.code(), error.string());
         }
@@ -258,6 +269,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
                 KafkaError::Transaction(RDKafkaError::timed_out("the records of the transaction"))
             })?;
         }
+
         self.transact(deadline, async |transactions| transactions.commit().await)
     }
 
@@ -267,6 +279,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
             self.queue.purge(PurgeConfig::default().queue());
             transactions.abort().await
         })?;
+
         self.flush_until(deadline);
         Ok(())
     }
@@ -287,6 +300,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> Drop for BaseProducer<C, Part>
         if self.client.native.events.process.is_forked() {
             return;
         }
+
         self.queue.purge(PurgeConfig::default().queue().inflight());
         self.queue.close();
         self.run_callbacks();
@@ -318,8 +332,10 @@ impl Drop for CallbackThread {
             // After a fork, the thread exists only in the parent process, so it cannot be joined.
             return std::mem::forget(self.handle.take());
         }
+
         self.is_stopped.store(true, Ordering::SeqCst);
         self.polls.notify();
+
         // Do not join our own thread, which would happen if a callback drops the last clone.
         if let Some(handle) =
             self.handle.take_if(|handle| handle.thread().id() != thread::current().id())
@@ -340,6 +356,7 @@ impl<C: ProducerContext<Part> + 'static, Part: Partitioner + 'static> FromClient
 {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
         let base = Arc::new(BaseProducer::from_config_and_context(config, context)?);
+
         let is_stopped = Arc::<AtomicBool>::default();
         let producer = Arc::clone(&base);
         let must_stop = Arc::clone(&is_stopped);
@@ -350,20 +367,20 @@ impl<C: ProducerContext<Part> + 'static, Part: Partitioner + 'static> FromClient
             });
             producer.flush_until(Some(Instant::now() + DROP_FLUSH_TIMEOUT));
         };
+
         let handle = thread::Builder::new()
             .name("milena-delivery".to_owned())
             .spawn(run)
             .map_err(KafkaError::creation)?;
-        let polls = Arc::clone(&base.client.native.events.notifier);
-        Ok(Self {
-            thread: Arc::new(CallbackThread {
-                handle: Some(handle),
-                is_stopped,
-                polls,
-                process: base.client.native.events.process,
-            }),
-            base,
-        })
+
+        let events = &base.client.native.events;
+        let thread = Arc::new(CallbackThread {
+            handle: Some(handle),
+            is_stopped,
+            polls: Arc::clone(&events.notifier),
+            process: events.process,
+        });
+        Ok(Self { thread, base })
     }
 }
 

@@ -61,16 +61,21 @@ enum SlotContent {
 }
 
 /// [`DeliveryFuture`] with the result type `D`, which depends on the version of rdkafka.
-pub struct DeliveryFutureOf<D>(Arc<DeliverySlot>, PhantomData<fn() -> D>, milena::engines::Process);
+pub struct DeliveryFutureOf<D> {
+    slot: Arc<DeliverySlot>,
+    result_type: PhantomData<fn() -> D>,
+    process: milena::engines::Process,
+}
 
 impl<D: From<Delivery>> DeliveryFutureOf<D> {
     fn poll_result(&self, cx: &Context<'_>) -> Poll<Result<D, (KafkaError, OwnedMessage)>> {
-        if self.2.is_forked() {
+        if self.process.is_forked() {
             // The record is in the queue of the parent process.
-            let error = KafkaError::MessageProduction(crate::error::RDKafkaErrorCode::Fatal);
+            let error = KafkaError::MessageProduction(RDKafkaErrorCode::Fatal);
             return Poll::Ready(Err((error, to_message(FutureRecord::<(), ()>::to("")))));
         }
-        let mut content = self.0.0.lock();
+
+        let mut content = self.slot.0.lock();
         match std::mem::replace(&mut *content, SlotContent::Waiting(None)) {
             SlotContent::Written(delivery) => Poll::Ready(Ok(delivery.into())),
             SlotContent::Failed(failure) => Poll::Ready(Err(*failure)),
@@ -130,6 +135,7 @@ impl<C: ClientContext, Part: Partitioner> ProducerContext<Part> for FutureProduc
             }),
             Err((error, record)) => SlotContent::Failed(Box::new((error.clone(), record.detach()))),
         };
+
         let before = std::mem::replace(&mut *slot.0.lock(), content);
         if let SlotContent::Waiting(Some(waker)) = before {
             waker.wake();
@@ -183,19 +189,28 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
         let timeout = queue_timeout.into().duration();
         let mut timer = None;
         let BaseProducer { client, queue, .. } = &*self.threaded.base;
-        let mut attempt =
-            || match self.send_result(std::mem::replace(&mut record, FutureRecord::to(""))) {
+
+        // Returns None if the record must wait for room. `send_result` takes the record by value,
+        // so an empty one stands in for it meanwhile.
+        let mut attempt = || {
+            let taken = std::mem::replace(&mut record, FutureRecord::to(""));
+            match self.send_result(taken) {
                 Ok(delivery) => Some(Ok(delivery)),
                 Err((error, returned)) => {
                     record = returned;
-                    (error != QUEUE_FULL || timeout.is_zero()).then_some(Err(error))
+                    let must_wait = error == QUEUE_FULL && !timeout.is_zero();
+                    if must_wait { None } else { Some(Err(error)) }
                 }
-            };
+            }
+        };
+
         let delivery = poll_fn(|cx| {
             let queued = queue.room.poll(cx, &mut attempt);
             if queued.is_ready() {
                 return queued;
             }
+
+            // The timer runs on the background runtime, because the caller may not use tokio.
             let timer = timer.get_or_insert_with(|| {
                 let _runtime = client.native.runtime.enter();
                 Box::pin(tokio::time::sleep(timeout))
@@ -203,6 +218,7 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
             timer.as_mut().poll(cx).map(|()| Err(QUEUE_FULL))
         })
         .await;
+
         let delivery = delivery.map_err(|error| (error, to_message(record)))?;
         poll_fn(|cx| delivery.poll_result(cx)).await
     }
@@ -217,7 +233,9 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
         self.threaded
             .send(record.with_opaque(Arc::clone(&slot)))
             .map_err(|(error, record)| (error, record.split().0))?;
-        Ok(DeliveryFutureOf(slot, PhantomData, self.threaded.base.client.native.events.process))
+
+        let process = self.threaded.base.client.native.events.process;
+        Ok(DeliveryFutureOf { slot, result_type: PhantomData, process })
     }
 
     /// Like [`BaseProducer::poll`]. The program need not call it.
@@ -229,9 +247,10 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
 fn to_message<K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
     record: FutureRecord<'_, K, P>,
 ) -> OwnedMessage {
-    let [payload, key] = [record.payload.map(P::to_bytes), record.key.map(K::to_bytes)]
-        .map(|bytes| bytes.map(Vec::from));
+    let payload = record.payload.map(P::to_bytes).map(Vec::from);
+    let key = record.key.map(K::to_bytes).map(Vec::from);
     let timestamp = record.timestamp.map_or(Timestamp::NotAvailable, Timestamp::from);
+
     OwnedMessage::new(
         payload,
         key,

@@ -36,6 +36,7 @@ const HOLD_MIN: Duration = Duration::from_millis(250);
 
 /// The partitioner of the context, if it has one.
 pub(super) type CustomPartitioner<'a> = Option<&'a dyn Fn(&TopicInfo, Option<&[u8]>) -> i32>;
+
 pub(super) struct ProduceQueue {
     producer: milena::Producer,
     limits: QueueLimits,
@@ -73,8 +74,15 @@ struct QueuedRecords {
 #[derive(Default)]
 struct ProducedTopic {
     partitions: BTreeMap<i32, SentPartitionId>,
-    /// The partition for records without a key, and the time at which it was chosen.
-    sticky: Option<(i32, i64)>,
+    /// The partition for records without a key.
+    sticky: Option<StickyChoice>,
+}
+
+#[derive(Clone, Copy)]
+struct StickyChoice {
+    partition: i32,
+    /// In milliseconds since the Unix epoch.
+    chosen_at: i64,
 }
 
 #[derive(Default)]
@@ -119,6 +127,7 @@ impl ProduceQueue {
             room: Notifier::default(),
             holding: Notifier::default(),
         });
+
         client.start_events(queue.core().client());
         client.spawn(Arc::clone(&queue).retry_held(has_partitioner));
         Ok(queue)
@@ -145,14 +154,18 @@ impl ProduceQueue {
         let size = size_of_record(&record, headers.as_ref());
         let now = crate::util::current_time_millis();
         record.timestamp = record.timestamp.filter(|millis| *millis > 0).or(Some(now));
+
         let state = &mut *self.state.lock();
         self.admit(state, size)?;
+
+        // A record must not overtake the held records of its topic.
         let appended = if state.held.contains_key(record.topic) {
             None
         } else {
             self.append(state, &mut record, headers.as_ref(), now, Duration::ZERO, custom)
                 .map_err(|error| self.events.explain(error))?
         };
+
         let mut retain = |block: &mut BytesMut, queued| {
             RetainedRecord::new(&record, headers.take(), opaque, block, queued)
         };
@@ -170,6 +183,7 @@ impl ProduceQueue {
                 record: retain(block, records.len()),
             });
         }
+
         state.records += 1;
         state.bytes += size;
         Ok(())
@@ -179,8 +193,9 @@ impl ProduceQueue {
         if self.events.fatal.get().is_some() {
             return Err(RDKafkaErrorCode::Fatal);
         }
-        if let Some(Err(error)) =
-            self.core().transactions().map(|transactions| transactions.check_open())
+
+        if let Some(transactions) = self.core().transactions()
+            && let Err(error) = transactions.check_open()
         {
             self.events.explain(milena::Error::from(error));
             return Err(RDKafkaErrorCode::State);
@@ -188,11 +203,15 @@ impl ProduceQueue {
         if state.is_transaction_ending {
             return Err(RDKafkaErrorCode::State);
         }
+
         if size > self.core().config().max_request_size {
             return Err(RDKafkaErrorCode::MessageSizeTooLarge);
         }
+
         let is_full = state.records == self.limits.records
             || memory_of(state.records + 1, state.bytes + size) > self.limits.memory;
+
+        // An empty queue takes any record, or one above the limit for memory could never be sent.
         if is_full && state.records > 0 { Err(RDKafkaErrorCode::QueueFull) } else { Ok(()) }
     }
 
@@ -213,6 +232,7 @@ impl ProduceQueue {
             Some(topic) => topic,
             None => state.topics.entry(record.topic.into()).or_default(),
         };
+
         let partition = match (record.partition, custom) {
             (Some(partition), _) => Some(partition),
             (None, Some(choose)) if record.key.is_some() || self.limits.sticky_millis == 0 => {
@@ -231,16 +251,15 @@ impl ProduceQueue {
             }
             (None, _) => self.sticky_partition(topic, record, now),
         };
+
         let headers = headers.map_or_else(Vec::new, |all| {
             all.iter()
                 .map(|header| milena::record::Header { key: header.key, value: header.value })
                 .collect()
         });
-        match engines::try_send(
-            &self.producer,
-            Record { partition, headers: &headers, ..*record },
-            age,
-        ) {
+        let to_send = Record { partition, headers: &headers, ..*record };
+
+        match engines::try_send(&self.producer, to_send, age) {
             Ok(delivery) => {
                 let index = delivery.partition();
                 let id = topic.partitions.entry(index).or_insert_with(|| {
@@ -261,21 +280,24 @@ impl ProduceQueue {
         now: i64,
     ) -> Option<i32> {
         use KeyPartitioner::{ConsistentRandom, Fnv1aRandom, Murmur2Random, Random};
-        if !matches!(
+        let is_sticky = matches!(
             (self.core().config().key_partitioner, record.key),
             (Random, _) | (ConsistentRandom, None | Some([])) | (Murmur2Random | Fnv1aRandom, None)
-        ) {
+        );
+        if !is_sticky {
             return None;
         }
-        if topic
-            .sticky
-            .is_none_or(|(_, chosen_at)| now.abs_diff(chosen_at) >= self.limits.sticky_millis)
+
+        if let Some(sticky) = topic.sticky
+            && now.abs_diff(sticky.chosen_at) < self.limits.sticky_millis
         {
-            let view = self.core().metadata().view();
-            topic.sticky =
-                Some((*view.cluster.topic(record.topic)?.available.choose(&mut rand::rng())?, now));
+            return Some(sticky.partition);
         }
-        topic.sticky.map(|(partition, _)| partition)
+
+        let view = self.core().metadata().view();
+        let partition = *view.cluster.topic(record.topic)?.available.choose(&mut rand::rng())?;
+        topic.sticky = Some(StickyChoice { partition, chosen_at: now });
+        Some(partition)
     }
 
     async fn retry_held(self: Arc<Self>, has_partitioner: bool) {
@@ -284,6 +306,7 @@ impl ProduceQueue {
                 self.holding.poll(cx, || (!self.state.lock().held.is_empty()).then_some(()))
             })
             .await;
+
             let changed = self.core().metadata().listen();
             // The context need not be `'static`, so only the program's polls can call its
             // partitioner.
@@ -292,6 +315,7 @@ impl ProduceQueue {
             } else {
                 self.release_held(None);
             }
+
             _ = tokio::time::timeout(RETRY_INTERVAL, changed).await;
         }
     }
@@ -300,19 +324,16 @@ impl ProduceQueue {
     pub(super) fn release_held(&self, custom: CustomPartitioner<'_>) {
         let state = &mut *self.state.lock();
         let now = crate::util::current_time_millis();
+
         for (topic, mut held) in std::mem::take(&mut state.held) {
             let mut last_error = None;
             while let Some(mut first) = held.records.pop_front() {
                 let mut record = first.record.as_record(&topic, first.partition);
-                let appended = self.append(
-                    state,
-                    &mut record,
-                    first.record.headers.as_ref(),
-                    now,
-                    first.held_at.elapsed().saturating_sub(HOLD_MIN),
-                    custom,
-                );
+                let headers = first.record.headers.as_ref();
+                let age = first.held_at.elapsed().saturating_sub(HOLD_MIN);
+                let appended = self.append(state, &mut record, headers, now, age, custom);
                 first.partition = record.partition;
+
                 let error = match appended {
                     Ok(Some((partition, delivery))) => {
                         state.sent.push(partition, delivery, &self.polls, |_, _| first.record);
@@ -321,13 +342,18 @@ impl ProduceQueue {
                     Ok(None) => self.expiry(&topic, first.held_at.elapsed()),
                     Err(error) => Some(error.into()),
                 };
+
                 let Some(error) = error else {
+                    // This record keeps waiting, and so do the later ones, to keep their order.
                     held.records.push_front(first);
                     state.held.insert(topic, held);
                     break;
                 };
-                state.failed.push(first.fail(&topic, last_error.insert(error).code()));
+
+                state.failed.push(first.fail(&topic, error.code()));
+                last_error = Some(error);
             }
+
             if let Some(error) = last_error {
                 self.fail_transaction(&error.string());
                 self.events.explain(error);
@@ -339,14 +365,16 @@ impl ProduceQueue {
     fn expiry(&self, topic: &str, waited: Duration) -> Option<RDKafkaError> {
         let view = self.core().metadata().view();
         let topic_error = view.topic_errors.get(topic).copied();
-        let code = if topic_error == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
-            && waited >= self.limits.missing_topic_timeout
-        {
+
+        let is_missing = topic_error == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        let code = if is_missing && waited >= self.limits.missing_topic_timeout {
             RDKafkaErrorCode::UnknownTopicOrPartition
+        } else if waited >= self.core().config().delivery_timeout.max(HOLD_MIN) {
+            RDKafkaErrorCode::MessageTimedOut
         } else {
-            (waited >= self.core().config().delivery_timeout.max(HOLD_MIN))
-                .then_some(RDKafkaErrorCode::MessageTimedOut)?
+            return None;
         };
+
         let cause = topic_error
             .map(ErrorCode::message)
             .or(view.last_failure.as_deref())
@@ -381,9 +409,11 @@ impl ProduceQueue {
         let mut state = self.state.lock();
         reports.append(&mut state.failed);
         state.sent.take_completed(&self.polls, &self.events, reports);
+
         state.records -= reports.len();
         state.bytes -= reports.iter().map(|report| report.record.size()).sum::<usize>();
         state.reporting = reports.len();
+
         drop(state);
         if !reports.is_empty() {
             self.room.notify();
@@ -401,34 +431,37 @@ impl ProduceQueue {
         if what.has_queued {
             for (topic, held) in std::mem::take(&mut state.held) {
                 self.fail_transaction("records were purged");
-                state.failed.extend(
-                    held.records
-                        .into_iter()
-                        .map(|held| held.fail(&topic, RDKafkaErrorCode::PurgeQueue)),
-                );
+                let records = held.records.into_iter();
+                let reports = records.map(|held| held.fail(&topic, RDKafkaErrorCode::PurgeQueue));
+                state.failed.extend(reports);
             }
             self.core().accumulator().purge();
         }
+
         if what.has_in_flight {
             state.sent.purge(what.has_queued, &mut state.failed);
         }
+
         self.polls.wake_by_ref();
     }
 
     /// Closes Milena's producer in the background. Only the abort of a transaction takes time.
     pub(super) fn close(&self) {
+        let is_transactional = self.core().transactions().is_some();
         let timeout =
-            self.core().transactions().map_or(Duration::ZERO, |_| crate::background::CLOSE_TIMEOUT);
+            if is_transactional { crate::background::CLOSE_TIMEOUT } else { Duration::ZERO };
+
+        // With this deadline, the future is polled once, which starts the close.
         crate::notifier::block_on(Some(Instant::now()), self.producer.close(timeout));
     }
 
     pub(super) fn statistics(&self, client: &NativeClient) -> Statistics {
         let mut statistics = client.statistics(&self.producer.metadata(), &self.producer.metrics());
         statistics.eos = self.core().config().idempotence.then(|| {
-            client.idempotence(
-                self.core().transactions().map(|transactions| transactions.check_open().is_ok()),
-            )
+            let transactions = self.core().transactions();
+            client.idempotence(transactions.map(|transactions| transactions.check_open().is_ok()))
         });
+
         let state = self.state.lock();
         state.sent.describe(&mut statistics);
         Statistics {

@@ -41,8 +41,10 @@ impl RetainedRecord {
         if block.capacity() < size {
             *block = BytesMut::with_capacity(size * queued.min(BLOCK_MAX / size).max(1));
         }
+
         block.extend_from_slice(record.key.unwrap_or_default());
         block.extend_from_slice(record.value.unwrap_or_default());
+
         Self {
             bytes: block.split().freeze(),
             key_len: record.key.map(|key| key.len() as u32),
@@ -95,10 +97,12 @@ impl DeliveryReport {
     pub(super) fn into_result(self) -> (DeliveryResult<'static>, *mut c_void) {
         let RetainedRecord { mut bytes, key_len, has_value, timestamp, headers, opaque } =
             self.record;
+
         let mut record = ConsumerRecord::new(self.topic, self.partition, self.offset.unwrap_or(-1));
         record.key = key_len.map(|len| bytes.split_to(len as usize));
         record.value = has_value.then_some(bytes);
         record.timestamp = timestamp;
+
         let message = BorrowedMessage::new(record, headers);
         let result = match self.offset {
             Ok(_) => Ok(message),

@@ -19,9 +19,11 @@ use crate::topic_partition_list::NO_OFFSET;
 
 /// The most reports that are taken under one lock.
 pub(super) const REPORTS_MAX: usize = 512;
+
 /// The index of a partition in [`SentRecords`].
 #[derive(Clone, Copy)]
 pub(super) struct SentPartitionId(usize);
+
 #[derive(Default)]
 pub(super) struct SentRecords {
     partitions: Vec<SentPartition>,
@@ -65,10 +67,13 @@ impl SentRecords {
         let SentPartition { records, block, .. } = &mut self.partitions[id.0];
         if records.is_empty() {
             self.active.push_back(id);
+
+            // Polling the first record makes its result wake the polls.
             if Pin::new(&mut delivery).poll(&mut Context::from_waker(polls)).is_ready() {
                 polls.wake_by_ref();
             }
         }
+
         records.push_back((delivery, retain(block, records.len())));
     }
 
@@ -84,17 +89,23 @@ impl SentRecords {
                 return;
             };
             let partition = &mut self.partitions[id.0];
+
             let mut last_error = None;
             while reports.len() < REPORTS_MAX
                 && let Some(report) = partition.pop(polls, &mut last_error)
             {
                 reports.push(report);
             }
-            if let Some(error) = last_error.filter(|error| error.kind() != ErrorKind::Closed) {
+            if let Some(error) = last_error
+                && error.kind() != ErrorKind::Closed
+            {
                 events.explain(error);
             }
+
             if partition.records.is_empty() {
-                (partition.records, partition.block) = Default::default();
+                // An idle partition gives its memory back.
+                partition.records = VecDeque::new();
+                partition.block = BytesMut::new();
             } else {
                 self.active.push_back(id);
             }
@@ -106,10 +117,8 @@ impl SentRecords {
     pub(super) fn purge(&mut self, includes_unsent: bool, reports: &mut Vec<DeliveryReport>) {
         self.active.retain(|id| {
             let partition = &mut self.partitions[id.0];
-            while partition
-                .records
-                .front()
-                .is_some_and(|(delivery, _)| includes_unsent || delivery.attempts() > 0)
+            while let Some((delivery, _)) = partition.records.front()
+                && (includes_unsent || delivery.attempts() > 0)
             {
                 let report = partition.pop(Waker::noop(), &mut None).or_else(|| {
                     // The Sender has the record and may still send it, even if it has not done so
@@ -119,6 +128,7 @@ impl SentRecords {
                 });
                 reports.extend(report);
             }
+
             !partition.records.is_empty()
         });
     }
@@ -127,15 +137,18 @@ impl SentRecords {
         for SentPartition { name, records, totals, .. } in &self.partitions {
             statistics.txmsgs += totals.records as i64;
             statistics.txmsg_bytes += totals.bytes as i64;
+
             let Some(partition) = statistics.partition_mut(name) else { continue };
             let in_flight = records.partition_point(|(delivery, _)| delivery.attempts() > 0);
             partition.msgs_inflight = in_flight as i64;
             partition.msgq_cnt = (records.len() - in_flight) as i64;
             partition.msgq_bytes =
                 records.range(in_flight..).map(|(_, record)| record.size() as u64).sum();
+
             partition.txmsgs = totals.records;
             partition.txbytes = totals.bytes;
             partition.msgs = totals.records + totals.errors + records.len() as u64;
+
             let leader = partition.leader;
             if let Some(broker) =
                 statistics.brokers.values_mut().find(|broker| broker.nodeid == leader)
@@ -153,12 +166,12 @@ impl SentPartition {
         polls: &Waker,
         last_error: &mut Option<milena::Error>,
     ) -> Option<DeliveryReport> {
-        let Poll::Ready(result) =
-            Pin::new(&mut self.records.front_mut()?.0).poll(&mut Context::from_waker(polls))
-        else {
+        let (first, _) = self.records.front_mut()?;
+        let Poll::Ready(result) = Pin::new(first).poll(&mut Context::from_waker(polls)) else {
             return None;
         };
         let (delivery, mut record) = self.records.pop_front()?;
+
         let code = match result {
             Ok(written) => {
                 self.totals.records += 1;

@@ -43,18 +43,24 @@ pub enum RebalanceProtocol {
 }
 
 /// The identity of a member, for the offsets in a transaction.
-pub struct ConsumerGroupMetadata(GroupMetadata, GroupControl);
+pub struct ConsumerGroupMetadata {
+    member: GroupMetadata,
+    control: GroupControl,
+}
 
 impl ConsumerGroupMetadata {
     pub(crate) fn with_offsets(&self, list: &TopicPartitionList) -> TransactionOffsets {
-        let GroupMetadata { group_id, generation, member_id, instance_id, .. } = self.0.clone();
+        let GroupMetadata { group_id, generation, member_id, instance_id, .. } =
+            self.member.clone();
+        let group = engines::group_core(&self.control);
         let offsets = list.to_commit().into_iter().map(|(partition, next)| ConsumedOffset {
-            topic_id: engines::group_core(&self.1).topic_id_of(&partition, next.offset),
+            topic_id: group.topic_id_of(&partition, next.offset),
             partition,
             offset: next.offset,
             leader_epoch: None,
             metadata: next.metadata,
         });
+
         TransactionOffsets {
             group_id,
             generation,
@@ -62,7 +68,7 @@ impl ConsumerGroupMetadata {
             instance_id,
             offsets: offsets.collect(),
             on_commit: Box::new(|_| ()),
-            consumer_metadata: Some(engines::group_core(&self.1).consumer().metadata().clone()),
+            consumer_metadata: Some(group.consumer().metadata().clone()),
         }
     }
 }
@@ -91,8 +97,12 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return None;
         }
+
         let core = &self.base_consumer().core;
-        core.has_group.then(|| ConsumerGroupMetadata(core.group_metadata(), core.control.clone()))
+        if !core.has_group {
+            return None;
+        }
+        Some(ConsumerGroupMetadata { member: core.group_metadata(), control: core.control.clone() })
     }
 
     /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular
@@ -128,11 +138,13 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
+
         let core = &self.base_consumer().core;
         let removed = BTreeSet::from_iter(partitions.partitions());
         if !removed.iter().all(|name| core.assignment.lock().partitions.contains_key(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::InvalidArgument.c_name()));
         }
+
         core.change_assignment(|name| removed.contains(name), &TopicPartitionList::new())
     }
 
@@ -148,15 +160,13 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
         }
-        offset
-            .to_raw()
-            .ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
-        self.base_consumer()
-            .core
-            .assignment
-            .lock()
-            .seek(&TopicPartition::new(topic, partition), offset)
-            .map_err(|code| KafkaError::Seek(code.description()))
+        if offset.to_raw().is_none() {
+            return Err(KafkaError::Seek("Local: Unrepresentable offset".to_owned()));
+        }
+
+        let name = TopicPartition::new(topic, partition);
+        let result = self.base_consumer().core.assignment.lock().seek(&name, offset);
+        result.map_err(|code| KafkaError::Seek(code.description()))
     }
 
     /// Like [`seek`](Self::seek), for several partitions. The list gets the result of each one.
@@ -168,6 +178,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
         }
+
         let assignment = self.base_consumer().core.assignment.lock();
         offsets.update(|name, value| value.error = assignment.seek(name, value.offset).err());
         Ok(offsets)
@@ -184,9 +195,11 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
             .to_commit()
             .into_iter()
             .map(|(name, offset)| (name, (offset, RecordOrigin::default())));
-        let failed = self.base_consumer().commit_with(mode, |_| Ok(plain.collect())).inspect_err(
-            |error| offsets.update(|_, value| value.error = error.rdkafka_error_code()),
-        )?;
+        let result = self.base_consumer().commit_with(mode, |_| Ok(plain.collect()));
+        let failed = result.inspect_err(|error| {
+            offsets.update(|_, value| value.error = error.rdkafka_error_code());
+        })?;
+
         failed.mark(offsets);
         failed.result()
     }
@@ -204,10 +217,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Stores `offset + 1` for the next commit.
     fn store_offset(&self, topic: &str, partition: i32, offset: i64) -> KafkaResult<()> {
-        let next = offset
-            .checked_add(1)
-            .filter(|next| *next >= 0)
-            .ok_or(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument))?;
+        let Some(next @ 0..) = offset.checked_add(1) else {
+            return Err(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument));
+        };
         self.base_consumer().core.store(&TopicPartition::new(topic, partition), &next.into(), None)
     }
 
@@ -228,14 +240,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
-        Ok(self
-            .base_consumer()
-            .core
-            .subscription
-            .lock()
-            .iter()
-            .map(|topic| (topic.clone(), -1, Offset::Invalid))
-            .collect())
+
+        let topics = self.base_consumer().core.subscription.lock();
+        Ok(topics.iter().map(|topic| (topic.clone(), -1, Offset::Invalid)).collect())
     }
 
     /// Returns the assigned partitions with their start offsets.
@@ -262,6 +269,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     ) -> KafkaResult<TopicPartitionList> {
         let core = &self.base_consumer().core;
         core.check_group().map_err(KafkaError::MetadataFetch)?;
+
         let committed = self.base_consumer().look_up_offsets(timeout.into(), async {
             core.wait_for_commits().await;
             core.control.committed_with_metadata(partitions.partitions().cloned()).await
@@ -293,15 +301,14 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         let native = &self.client().native;
         let timeout = timeout.into();
         let specs = times.offsets().map(|(name, time)| {
-            (
-                name.clone(),
-                match time {
-                    Offset::Beginning => OffsetSpec::Earliest,
-                    Offset::Offset(millis) => OffsetSpec::AtTimestamp(millis),
-                    _ => OffsetSpec::Latest,
-                },
-            )
+            let spec = match time {
+                Offset::Beginning => OffsetSpec::Earliest,
+                Offset::Offset(millis) => OffsetSpec::AtTimestamp(millis),
+                _ => OffsetSpec::Latest,
+            };
+            (name.clone(), spec)
         });
+
         let level = self.base_consumer().core.group().config().consumer.isolation_level;
         let found = self.base_consumer().look_up_offsets(timeout, async {
             native
@@ -312,9 +319,11 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
                 .await?
                 .all()
         })?;
+
+        // The results are in the order of the list.
         let mut found = found.into_iter();
         times.update(|_, value| {
-            value.offset = found.next().flatten().map_or(Offset::End, Offset::Offset)
+            value.offset = found.next().flatten().map_or(Offset::End, Offset::Offset);
         });
         Ok(times)
     }
@@ -361,9 +370,10 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::PauseResume(RDKafkaErrorCode::Fatal.description()));
         }
-        partitions
-            .partitions()
-            .for_each(|name| self.base_consumer().core.assignment.lock().set_paused(name, true));
+
+        for name in partitions.partitions() {
+            self.base_consumer().core.assignment.lock().set_paused(name, true);
+        }
         Ok(())
     }
 
@@ -372,9 +382,10 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::PauseResume(RDKafkaErrorCode::Fatal.description()));
         }
-        partitions
-            .partitions()
-            .for_each(|name| self.base_consumer().core.assignment.lock().set_paused(name, false));
+
+        for name in partitions.partitions() {
+            self.base_consumer().core.assignment.lock().set_paused(name, false);
+        }
         Ok(())
     }
 
