@@ -36,10 +36,18 @@ const WORKSPACE: &str = env!("CARGO_MANIFEST_DIR");
 #[derive(Parser)]
 struct Args {
     /// Repeat only these sections, and keep the results of the others
-    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(SECTIONS.iter().map(|section| section.name)))]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        value_parser = PossibleValuesParser::new(SECTIONS.iter().map(|section| section.name))
+    )]
     only: Vec<String>,
     /// Where clients run in turns, run only these. The page goes to the folder of this program
-    #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(Client::ALL.map(Client::name)))]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        value_parser = PossibleValuesParser::new(Client::ALL.map(Client::name))
+    )]
     clients: Vec<String>,
     /// Measure nothing: write the pages from the saved results, and print all figures
     #[arg(long, conflicts_with = "only")]

@@ -15,7 +15,8 @@ fuzz_target!(|data: &[u8]| {
     macro_rules! by_key {
         ($(($Api:ident $Message:ident))*) => {
             match head.supported() {
-                $(Some(ApiKey::$Api) => round_trip::round_trip::<messages::$Message>(&mut dec, version),)*
+                $(Some(ApiKey::$Api) =>
+                    round_trip::round_trip::<messages::$Message>(&mut dec, version),)*
                 _ => {}
             }
         };

@@ -24,7 +24,9 @@ fuzz_target!(|data: &[u8]| {
         ($(($Api:ident $Message:ident))*) => {
             match api {
                 $(ApiKey::$Api => {
-                    round_trip::round_trip::<<messages::$Message as Request>::Response>(&mut dec, version);
+                    round_trip::round_trip::<<messages::$Message as Request>::Response>(
+                        &mut dec, version,
+                    );
                 })*
                 _ => {}
             }

@@ -23,7 +23,12 @@ proptest! {
     }
 
     #[test]
-    fn output_of_the_c_library_is_decompressed(content in content(), level in -10..=19, checksum: bool, size: bool) {
+    fn output_of_the_c_library_is_decompressed(
+        content in content(),
+        level in -10..=19,
+        checksum: bool,
+        size: bool,
+    ) {
         let mut out = Vec::new();
         decompress(Zstd, &by_c(&content, level, checksum, size), content.len(), &mut out).unwrap();
         prop_assert_eq!(out, content);

@@ -189,7 +189,10 @@ pub(crate) fn is_punct(token: Option<&TokenTree>, wanted: char) -> bool {
 
 /// Whether `tokens` start with a function call: `name(…)` or `name::<T>(…)`.
 pub(crate) fn is_call(tokens: &[TokenTree]) -> bool {
-    let parenthesis = |token: Option<&TokenTree>| matches!(token, Some(TokenTree::Group(g)) if g.delimiter() == Delimiter::Parenthesis);
+    let parenthesis = |token: Option<&TokenTree>| match token {
+        Some(TokenTree::Group(group)) => group.delimiter() == Delimiter::Parenthesis,
+        _ => false,
+    };
     if parenthesis(tokens.get(1)) {
         return true;
     }

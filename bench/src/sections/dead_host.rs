@@ -31,7 +31,9 @@ timeouts, except that `tuned` peers allow 2 s for requests and connections.
 For the targets, consumers, transactions and admin clients repeat their call every 20 ms. The dead host is also their
 coordinator. The consumers read from a live producer, so their wait includes its failover.",
     columns: &[
-        ("late_s", "wait beyond the leader change, s"), ("worst_s", "longest wait, s"), ("moved_s", "leaders moved after, s"),
+        ("late_s", "wait beyond the leader change, s"),
+        ("worst_s", "longest wait, s"),
+        ("moved_s", "leaders moved after, s"),
         ("err", "failed"),
     ],
     // A smoke test has two rounds, because the second one needs the recovery from the first.
@@ -43,7 +45,11 @@ pub const TWO_LOOPS: Section = Section {
     title: "A host dies under two loops",
     text: "The same fault, watched for 20 s. Two loops share a producer with its default buffer. One sends 2,000 records/s of 2 KiB to healthy
 partitions, and one 1,000/s to those of the dead host. The programs end with records in flight, so the topic must have at least the acknowledged ones.",
-    columns: &[("percent", "healthy partitions, % of the rate"), ("worst_percent", "in the worst second"), ("moved_s", "leaders moved after, s")],
+    columns: &[
+        ("percent", "healthy partitions, % of the rate"),
+        ("worst_percent", "in the worst second"),
+        ("moved_s", "leaders moved after, s"),
+    ],
     run: |bench| (0..bench.rounds(ROUNDS)).try_for_each(|_| two_loops(bench)),
 };
 

@@ -33,8 +33,17 @@ pub const FIXED_RATES: Section = Section {
             let rate = bench.scaled(rate);
             bench.in_turns(&case, contestants, |one| {
                 let warm_up = if one.client == Client::Java { 3 } else { 1 };
-                let arguments = ["--rate", &rate.to_string(), "--linger", "0", "--warm-up", &warm_up.to_string()];
-                Workload::new((warm_up + MEASURED_SECONDS as u64) * rate).producer(&arguments).produce(&topic, one)
+                let arguments = [
+                    "--rate",
+                    &rate.to_string(),
+                    "--linger",
+                    "0",
+                    "--warm-up",
+                    &warm_up.to_string(),
+                ];
+                Workload::new((warm_up + MEASURED_SECONDS as u64) * rate)
+                    .producer(&arguments)
+                    .produce(&topic, one)
             });
         }
         Ok(())
@@ -46,7 +55,12 @@ pub const TRANSACTIONS: Section = Section {
     title: "Transactions",
     text: "Transactions of 1,000 records of 100 B on 6 partitions, one after the other. A commit includes the flush of its records.
 Only the last 2 s of a run count. Java warms up for 6 s before them, the others for 1 s. There is no program for krafka.",
-    columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("p50_ms", "commit p50 ms"), ("p99_ms", "commit p99 ms")],
+    columns: &[
+        ("rec_per_s", "records/s"),
+        ("cpu_us_per_rec", "CPU µs/record"),
+        ("p50_ms", "commit p50 ms"),
+        ("p99_ms", "commit p99 ms"),
+    ],
     run: transactions,
 };
 

@@ -27,7 +27,11 @@ its first round trip, Milena has only one batch of each partition in flight, so 
 
 The consumers read in a group what Milena writes at the same time with zstd. Their CPU time includes their start.",
     columns: &[
-        ("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("p50_ms", "p50 ms"), ("p99_ms", "p99 ms"), ("rss_mb", "peak MiB"),
+        ("rec_per_s", "records/s"),
+        ("cpu_us_per_rec", "CPU µs/record"),
+        ("p50_ms", "p50 ms"),
+        ("p99_ms", "p99 ms"),
+        ("rss_mb", "peak MiB"),
     ],
     run,
 };

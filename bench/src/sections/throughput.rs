@@ -19,7 +19,13 @@ pub const PRODUCE: Section = Section {
 Milena uses its default settings. franz-go and librdkafka may buffer 500,000 records, which accounts for most of their memory, and Java's
 memory includes 16 B for each measured latency. franz-go reuses its record objects. The batch size is 256 KiB for Java and krafka. For
 confluent it is 1 MiB, as in its own performance test. librdkafka reports deliveries through a callback, unless the row says `future`.",
-    columns: &[("rec_per_s", "records/s"), ("cpu_us_per_rec", "CPU µs/record"), ("broker_cpu_us", "broker's CPU µs/record"), ("rss_mb", "peak MiB"), ("records", "records")],
+    columns: &[
+        ("rec_per_s", "records/s"),
+        ("cpu_us_per_rec", "CPU µs/record"),
+        ("broker_cpu_us", "broker's CPU µs/record"),
+        ("rss_mb", "peak MiB"),
+        ("records", "records"),
+    ],
     run: |bench| {
         let cluster = kafka(bench, 1)?;
         let contestants = with_drop_in("future", &["--mode", "future"]);
@@ -60,7 +66,8 @@ are JSON with random numbers.",
 pub const TLS: Section = Section {
     name: "tls",
     title: "TLS",
-    text: "Values of 1 KiB. Each client has its default cipher suites. krafka's program has no TLS.",
+    text: "Values of 1 KiB. Each client has its default cipher suites. krafka's program has no \
+        TLS.",
     run: |bench| {
         let cluster = kafka(bench, 1)?;
         let plain = Workload { size: 1_024, ..Workload::new(bench.scaled(300_000)) };

@@ -328,7 +328,11 @@ impl Schedule {
                     broker,
                     staleness: rng.pick(&[Staleness::Late, Staleness::Deaf]),
                 };
-                tokio::join!(biased; fault.inject(Arc::clone(sim), lasts), replicas::demote(sim, broker));
+                tokio::join!(
+                    biased;
+                    fault.inject(Arc::clone(sim), lasts),
+                    replicas::demote(sim, broker)
+                );
             }
             FaultKind::WipedCluster => {
                 Fault::Outage { how: Stop::Kill, is_wiped: true }

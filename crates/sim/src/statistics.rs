@@ -1,4 +1,5 @@
-//! [`Statistics`]: how well the clients did over many seeds, and whether the features that Java's client lacks helped them.
+//! [`Statistics`]: how well the clients did over many seeds, and whether the features that Java's
+//! client lacks helped them.
 //!
 //! None of this fails a seed. Of any two policies, each does worse in some seeds, if only because
 //! the fault happens to hit a different request. So a comparison says something only if it counts

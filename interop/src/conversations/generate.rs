@@ -1,4 +1,5 @@
-//! [`Stories`]: generates conversations from `stories.txt`, `requests.txt` and `values.txt`, whose first lines explain their form.
+//! [`Stories`]: generates conversations from `stories.txt`, `requests.txt` and `values.txt`, whose
+//! first lines explain their form.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -254,8 +254,15 @@ impl Player<'_> {
             &json!({"topic_names": ["~topic", "~other"], "timeout_ms": 30_000}),
         )?;
         if has_acls {
-            let any = json!({"resource_type_filter": 1, "resource_name_filter": null, "pattern_type_filter": 1,
-                "principal_filter": null, "host_filter": null, "operation": 1, "permission_type": 1});
+            let any = json!({
+                "resource_type_filter": 1,
+                "resource_name_filter": null,
+                "pattern_type_filter": 1,
+                "principal_filter": null,
+                "host_filter": null,
+                "operation": 1,
+                "permission_type": 1,
+            });
             self.call(0, ApiKey::DeleteAcls, 3, &json!({"filters": [any]}))?;
         }
         if has_quotas {

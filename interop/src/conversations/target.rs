@@ -70,12 +70,13 @@ impl Target {
         let mut connections = target.connect_to_all()?;
         for connection in &mut connections {
             for key_type in 0..3 {
-                let request = json!({"key_type": key_type, "coordinator_keys": ["group:AAAAAAAAAAAAAAAAAAAAAg:0"]});
+                let request = json!({
+                    "key_type": key_type,
+                    "coordinator_keys": ["group:AAAAAAAAAAAAAAAAAAAAAg:0"],
+                });
                 wait_until(|| {
-                    Ok(
-                        connection.call(ApiKey::FindCoordinator, 6, &request)?["coordinators"][0]["error_code"]
-                            == "NONE",
-                    )
+                    let response = connection.call(ApiKey::FindCoordinator, 6, &request)?;
+                    Ok(response["coordinators"][0]["error_code"] == "NONE")
                 })?;
             }
             let request = json!({"transactional_id": null});

@@ -1,4 +1,5 @@
-//! [`Proxy`]: the network between one client and the brokers, for the hard worlds and for the benchmarks.
+//! [`Proxy`]: the network between one client and the brokers, for the hard worlds and for the
+//! benchmarks.
 //!
 //! The proxy has a port for each broker, and puts its own addresses into the responses that name a
 //! broker. So no client goes around it, and any number of proxies can share a cluster. It reads the

@@ -29,7 +29,11 @@ type Target = fn(&[u8]);
 macro_rules! targets {
     ($($name:ident $path:literal)+) => {
         $(
-            #[allow(warnings, clippy::duplicate_mod, reason = "the file is the root of a crate with other lints")]
+            #[allow(
+                warnings,
+                clippy::duplicate_mod,
+                reason = "the file is the root of a crate with other lints"
+            )]
             #[path = $path]
             mod $name;
         )+

@@ -108,7 +108,8 @@ fn write_libraries(builder: &Builder) -> Result<()> {
     };
     let spring = Artifact {
         id: SPRING,
-        description: "Runs Spring's @EmbeddedKafka on Milena, and connects Spring Boot tests to a cluster",
+        description: "Runs Spring's @EmbeddedKafka on Milena, and connects Spring Boot tests to a \
+            cluster",
         dependencies: vec![CORE.to_owned()],
         licenses: &builder.licenses,
         classes: spring_classes.into_iter().map(|(path, content)| (hide(path), content)).collect(),

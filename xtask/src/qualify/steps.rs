@@ -69,7 +69,8 @@ const WHOLE: &[&str] = &[""];
 
 const BUILD_COMMAND: &str = "cargo build --release -p milena-cli";
 const BUILD_INTEROP: &str = "cargo build --release -p milena-cli; cargo build -p milena-interop";
-const BUILD_WITH_LIBRDKAFKA: &str = "cargo build --release -p milena-cli; python3 -m venv target/qualify/python; \
+const BUILD_WITH_LIBRDKAFKA: &str = "cargo build --release -p milena-cli; \
+    python3 -m venv target/qualify/python; \
     target/qualify/python/bin/pip install --quiet -r interop/clients/librdkafka/requirements.txt";
 
 pub(super) const FUZZ_TARGETS: &[&str] = &[
@@ -192,7 +193,8 @@ pub(super) const STEPS: &[Step] = &[
         name: "older-brokers",
         description: "The tests with a real Kafka pass on 2.8 and 3.4. On 2.8, so do a dead host, \
             a mixed group and an exactly-once copy.",
-        preparation: "cargo build --release -p milena-cli; cargo build -p milena-interop --bins --tests",
+        preparation: "cargo build --release -p milena-cli; \
+            cargo build -p milena-interop --bins --tests",
         command: "set -- $PART; export MILENA_KAFKA_VERSION=$1 MILENA_REQUIRE_KAFKA=1; shift; if \
             [ $# = 0 ]; then cargo test --quiet -p milena-interop --test it real_kafka::; else \
             target/debug/interop \"$@\"; fi",
@@ -271,7 +273,8 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "restarts",
-        description: "A librdkafka producer loses no record while the whole cluster restarts 50 times.",
+        description: "A librdkafka producer loses no record while the whole cluster restarts 50 \
+            times.",
         preparation: BUILD_WITH_LIBRDKAFKA,
         command: "target/qualify/python/bin/python interop/restarts.py \"$MILENA\"",
         parts: Parts::Searches(WHOLE),
@@ -294,7 +297,8 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "deny",
-        description: "No dependency has a wrong licence, an unknown source or a known vulnerability.",
+        description: "No dependency has a wrong licence, an unknown source or a known \
+            vulnerability.",
         preparation: "cargo deny --version",
         command: "cargo deny check $PART",
         parts: Parts::Searches(&["licenses bans sources", "advisories"]),

@@ -171,7 +171,9 @@ async fn main() {
     let (cpu_after, rss) = cpu_and_memory();
     let cpu = cpu_after - cpu_before;
     println!(
-        "{{\"client\":\"krafka\",\"records\":{},\"size\":{},\"ok\":{ok},\"err\":{err},\"wall_s\":{wall:.3},\"rec_per_s\":{:.0},\"cpu_s\":{cpu:.3},\"cpu_us_per_rec\":{:.3},\"p50_ms\":{:.2},\"p99_ms\":{:.2},\"p999_ms\":{:.2},\"max_ms\":{:.2},\"rss_mb\":{rss}}}",
+        "{{\"client\":\"krafka\",\"records\":{},\"size\":{},\"ok\":{ok},\"err\":{err},\
+         \"wall_s\":{wall:.3},\"rec_per_s\":{:.0},\"cpu_s\":{cpu:.3},\"cpu_us_per_rec\":{:.3},\
+         \"p50_ms\":{:.2},\"p99_ms\":{:.2},\"p999_ms\":{:.2},\"max_ms\":{:.2},\"rss_mb\":{rss}}}",
         args.records,
         args.size,
         ok as f64 / wall,

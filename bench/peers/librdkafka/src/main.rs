@@ -113,7 +113,9 @@ fn maxrss() -> i64 {
 
 fn report(name: &str, args: &Args, ok: u64, err: u64, wall: f64, c: f64, h: &Histogram<u64>) {
     println!(
-        "{{\"client\":\"{name}\",\"records\":{},\"size\":{},\"ok\":{ok},\"err\":{err},\"wall_s\":{wall:.3},\"rec_per_s\":{:.0},\"cpu_s\":{c:.3},\"cpu_us_per_rec\":{:.3},\"p50_ms\":{:.2},\"p99_ms\":{:.2},\"p999_ms\":{:.2},\"max_ms\":{:.2},\"rss_mb\":{}}}",
+        "{{\"client\":\"{name}\",\"records\":{},\"size\":{},\"ok\":{ok},\"err\":{err},\
+         \"wall_s\":{wall:.3},\"rec_per_s\":{:.0},\"cpu_s\":{c:.3},\"cpu_us_per_rec\":{:.3},\
+         \"p50_ms\":{:.2},\"p99_ms\":{:.2},\"p999_ms\":{:.2},\"max_ms\":{:.2},\"rss_mb\":{}}}",
         args.records,
         args.size,
         ok as f64 / wall,

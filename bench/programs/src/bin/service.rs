@@ -148,7 +148,9 @@ impl Service {
                         biased;
                         Some(result) = deliveries.next() => {
                             result?;
-                            latencies.push(sent_at.pop_front().context("a result without a record")?.elapsed());
+                            latencies.push(
+                                sent_at.pop_front().context("a result without a record")?.elapsed(),
+                            );
                         }
                         slept = &mut sleep => break slept?,
                     }

@@ -10,20 +10,46 @@ fn report(text: &str) -> Report {
     let leader =
         |at_ms, leader| json!({ "at_ms": at_ms, "topic": text, "partition": 0, "leader": leader });
     let report = json!({
-        "verdict": "failed", "started_at_unix_ms": 0, "duration_ms": 10_000, "scenarios": [], "gaps": [text],
+        "verdict": "failed",
+        "started_at_unix_ms": 0,
+        "duration_ms": 10_000,
+        "scenarios": [],
+        "gaps": [text],
         "findings": [{
-            "kind": "lost", "fails": true, "client": name, "count": 45, "summary": text, "cause": text, "is_guess": true, "advice": text,
-            "evidence": [{ "topic": text, "partition": 0, "offsets": [310, 354], "from_ms": 2000, "to_ms": 2500 }],
+            "kind": "lost",
+            "fails": true,
+            "client": name,
+            "count": 45,
+            "summary": text,
+            "cause": text,
+            "is_guess": true,
+            "advice": text,
+            "evidence": [{
+                "topic": text,
+                "partition": 0,
+                "offsets": [310, 354],
+                "from_ms": 2000,
+                "to_ms": 2500,
+            }],
         }],
         "clients": [{
-            "name": name, "records_written": 5, "offsets_read": 0, "commits": 0, "acks": 1, "is_idempotent": false,
+            "name": name,
+            "records_written": 5,
+            "offsets_read": 0,
+            "commits": 0,
+            "acks": 1,
+            "is_idempotent": false,
             "is_transactional": false, "reads_committed": false,
         }],
         "timeline": {
             "step_ms": 2500,
             "faults": [{ "description": text, "brokers": [2], "from_ms": 2000, "to_ms": null }],
             "leaders": [leader(0, 2), leader(2500, -1), leader(5000, 3)],
-            "rates": [{ "client": name, "records_written": [50, 0, 25, 5000], "offsets_read": [0, 0, 0, 0] }],
+            "rates": [{
+                "client": name,
+                "records_written": [50, 0, 25, 5000],
+                "offsets_read": [0, 0, 0, 0],
+            }],
         },
     });
     serde_json::from_value(report).unwrap()

@@ -183,7 +183,9 @@ async fn check_11_crash_leaves_the_partitions_to_the_other_member() -> anyhow::R
         cluster.wait_for_group("g").members(2).await?;
         tokio::select! {
             fed = feed => fed?,
-            played = cluster.play(Scenario::ClientCrashes, "t") => assert_eq!(played?.not_tested, None),
+            played = cluster.play(Scenario::ClientCrashes, "t") => {
+                assert_eq!(played?.not_tested, None);
+            }
         }
         let group = cluster.wait_for_group("g").members(1).caught_up().await?;
         assert_eq!(group.members[0].partitions.len(), 2);
@@ -527,7 +529,11 @@ async fn check_07_reader_is_not_stuck_while_its_program_writes() -> anyhow::Resu
 
     tokio::select! {
         ended = program => panic!("the program has ended: {ended:?}"),
-        played = cluster.play(Scenario::Outage, "t").hold(Duration::from_secs(1)).timeout(TIMEOUT) => {
+        played = cluster
+            .play(Scenario::Outage, "t")
+            .hold(Duration::from_secs(1))
+            .timeout(TIMEOUT) =>
+        {
             assert_eq!(played?.not_tested, None);
         }
     }

@@ -170,7 +170,13 @@ fn control_01_examples_of_the_book_run() {
 fn control_02_end_of_the_input_leaves_nothing() {
     let sandbox = Sandbox::new();
     let mut cluster = StdioCluster::start(&sandbox, "--memory --brokers 3 --topic t");
-    let wait = json!({ "id": "wait", "command": "wait-for-records", "topic": "t", "count": 1, "timeout_ms": LONG_MS });
+    let wait = json!({
+        "id": "wait",
+        "command": "wait-for-records",
+        "topic": "t",
+        "count": 1,
+        "timeout_ms": LONG_MS,
+    });
     cluster.send(&wait);
     cluster.send(
         &json!({ "id": "play", "command": "play", "scenario": "outage", "timeout_ms": LONG_MS }),
@@ -227,11 +233,23 @@ fn control_03_bad_lines_do_not_end_the_process() {
 fn control_04_waits_overlap_and_have_a_limit() {
     let sandbox = Sandbox::new();
     let mut cluster = StdioCluster::start(&sandbox, "--memory --topic t:4");
-    let wait = |id: u32, count: u32, timeout_ms: u64| json!({ "id": id, "command": "wait-for-records", "topic": "t", "count": count, "timeout_ms": timeout_ms });
+    let wait = |id: u32, count: u32, timeout_ms: u64| {
+        json!({
+            "id": id,
+            "command": "wait-for-records",
+            "topic": "t",
+            "count": count,
+            "timeout_ms": timeout_ms,
+        })
+    };
     cluster.send(&wait(1, 3, u64::MAX));
     assert_eq!(cluster.ask(&wait(2, 1, 1))["kind"], "timed-out");
     // Java's producer sends the key `21` to partition 0 of 4.
-    let records = json!([{ "partition": 3, "timestamp": 5 }, { "key": "MjE=", "value": "/wA=" }, { "partition": 3 }]);
+    let records = json!([
+        { "partition": 3, "timestamp": 5 },
+        { "key": "MjE=", "value": "/wA=" },
+        { "partition": 3 },
+    ]);
     let produced = cluster.ok(&json!({ "command": "produce", "topic": "t", "records": records }));
     let place = |partition, offset| json!({ "partition": partition, "offset": offset });
     assert_eq!(produced["records"], json!([place(3, 0), place(0, 0), place(3, 1)]));
@@ -247,7 +265,13 @@ fn control_04_waits_overlap_and_have_a_limit() {
 
     cluster.ok(&json!({ "command": "kill", "broker": 1 }));
     for id in 0..=1000 {
-        cluster.send(&json!({ "id": id, "command": "wait-for-leader", "topic": "none", "partition": 0, "timeout_ms": LONG_MS }));
+        cluster.send(&json!({
+            "id": id,
+            "command": "wait-for-leader",
+            "topic": "none",
+            "partition": 0,
+            "timeout_ms": LONG_MS,
+        }));
     }
     assert!(cluster.receive(1000)["error"].as_str().unwrap().contains("1000 requests are running"));
     cluster.ok(&json!({ "command": "cancel", "request": 500 }));
@@ -299,10 +323,24 @@ fn control_06_handle_ends_only_its_fault() {
     assert_eq!(cluster.broker(2)["state"], "paused");
     sandbox.ok(&["cluster", "end", "3"]);
 
-    let wait = |other_than: &Value, in_sync: u32| json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "other_than": other_than, "in_sync": in_sync, "timeout_ms": LONG_MS });
+    let wait = |other_than: &Value, in_sync: u32| {
+        json!({
+            "command": "wait-for-leader",
+            "topic": "t",
+            "partition": 0,
+            "other_than": other_than,
+            "in_sync": in_sync,
+            "timeout_ms": LONG_MS,
+        })
+    };
     let leader = cluster.ok(&wait(&json!(null), 3))["leader"].take();
     let kill = cluster.ok(&json!({ "command": "kill", "broker": leader }));
-    let any_leader = json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "timeout_ms": LONG_MS });
+    let any_leader = json!({
+        "command": "wait-for-leader",
+        "topic": "t",
+        "partition": 0,
+        "timeout_ms": LONG_MS,
+    });
     assert_ne!(cluster.ok(&any_leader)["leader"], leader);
     assert_ne!(cluster.ok(&wait(&leader, 2))["leader"], leader);
     let black_hole = cluster.ok(&json!({ "command": "black-hole", "broker": leader }));
@@ -310,7 +348,12 @@ fn control_06_handle_ends_only_its_fault() {
     cluster.ok(&end(&black_hole));
     cluster.ok(&wait(&json!(null), 3));
 
-    let intercept = json!({ "command": "intercept", "api": "Produce", "action": "error=NOT_ENOUGH_REPLICAS", "times": 2 });
+    let intercept = json!({
+        "command": "intercept",
+        "api": "Produce",
+        "action": "error=NOT_ENOUGH_REPLICAS",
+        "times": 2,
+    });
     let intercept = cluster.ok(&intercept);
     sandbox.run_with(&["produce", "-t", "t"], "a\n").ok();
     assert_eq!(cluster.ok(&end(&intercept))["hits"], 2);
@@ -352,7 +395,9 @@ fn control_07_first_line_has_the_logins() {
         json!({ "mechanism": "SCRAM-SHA-256", "username": "client", "password": password })
     );
     let expected = json!({
-        "bootstrap_servers": cluster.bootstrap(), "security_protocol": "SASL_SSL", "sasl_mechanism": "SCRAM-SHA-256",
+        "bootstrap_servers": cluster.bootstrap(),
+        "security_protocol": "SASL_SSL",
+        "sasl_mechanism": "SCRAM-SHA-256",
         "sasl_plain_username": "client", "sasl_plain_password": password,
     });
     assert_eq!(client["kafka_python"], expected);
@@ -396,9 +441,13 @@ fn assert_recovered(cluster: &mut StdioCluster) {
     for broker in status["brokers"].as_array().unwrap() {
         assert!(broker["state"] == "running" && broker["faults"] == json!([]), "{status}");
     }
-    cluster.ok(
-        &json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "in_sync": 3, "timeout_ms": 0 }),
-    );
+    cluster.ok(&json!({
+        "command": "wait-for-leader",
+        "topic": "t",
+        "partition": 0,
+        "in_sync": 3,
+        "timeout_ms": 0,
+    }));
 }
 
 #[test]

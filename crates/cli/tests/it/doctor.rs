@@ -30,7 +30,8 @@ fn doctor_08_file_describes_the_group_and_the_transactions() {
     let sandbox = Sandbox::new();
     let (_broker, bootstrap) = sandbox.broker("0");
     let file = tempfile::NamedTempFile::new().expect("a file");
-    let settings = "group.id=billing\nsession.timeout.ms=3600000\ntransactional.id=copier\ntransaction.timeout.ms=3600000";
+    let settings = "group.id=billing\nsession.timeout.ms=3600000\ntransactional.id=copier\n\
+        transaction.timeout.ms=3600000";
     std::fs::write(&file, settings).expect("written");
     let path = file.path().to_str().expect("UTF-8");
     let end = sandbox.run(&["doctor", "-b", &bootstrap, "-F", path]);

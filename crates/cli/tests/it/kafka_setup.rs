@@ -37,7 +37,8 @@ log.retention.check.interval.ms=300000
 /// The variables of Kafka's example for Docker Compose with a single node.
 const COMPOSE: [&str; 14] = [
     "KAFKA_NODE_ID=1",
-    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
+    "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+     PLAINTEXT_HOST:PLAINTEXT",
     "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT_HOST://localhost:9092,PLAINTEXT://broker:19092",
     "KAFKA_PROCESS_ROLES=broker,controller",
     "KAFKA_CONTROLLER_QUORUM_VOTERS=1@broker:29093",
@@ -87,7 +88,11 @@ fn cluster_06_kafkas_sample_file_starts_a_broker() {
         broker.finish().ok();
         let ignored: Vec<_> = log.filter(|line| line.contains("no effect")).collect();
         assert!(
-            matches!(&ignored[..], [line] if line.contains("controller.quorum.bootstrap.servers") && !line.contains("listener.names")),
+            matches!(
+                &ignored[..],
+                [line] if line.contains("controller.quorum.bootstrap.servers")
+                    && !line.contains("listener.names")
+            ),
             "{ignored:?}"
         );
         assert!(dir.exists() && !sandbox.data().exists(), "log.dirs is the data directory");

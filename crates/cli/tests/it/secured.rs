@@ -73,7 +73,8 @@ fn security_18_command_warns_once_of_an_unencrypted_login() {
         user_ada=secret;";
     let (_broker, bootstrap) =
         start(&sandbox, &[words("broker"), words(listener), vec!["-X", users]].concat());
-    let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ada\nsasl.password=secret";
+    let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ada\n\
+        sasl.password=secret";
     sandbox.file("login", format!("bootstrap.servers={bootstrap}\n{login}"));
     sandbox.run_with(&words("-F login produce -t t"), "hello\n").ok();
     // This command has two clients.

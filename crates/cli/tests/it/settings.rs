@@ -17,7 +17,8 @@ fn one_file_serves_all_commands() {
     sandbox.file("address", bootstrap);
     sandbox.file(
         "p",
-        "bootstrap.servers=${file:address}\nmax.request.size=200\nbatch.size=100\nfetch.min.bytes=1",
+        "bootstrap.servers=${file:address}\nmax.request.size=200\nbatch.size=100\n\
+         fetch.min.bytes=1",
     );
     let line = format!("{}\n", "x".repeat(500));
     let error = sandbox.run_with(&["-F", "p", "produce", "-t", "t"], &line).stderr;

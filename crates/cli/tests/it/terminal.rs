@@ -24,7 +24,11 @@ fn shown(sandbox: &Sandbox, args: &[&str]) -> String {
 
 fn with_hostile_record() -> Sandbox {
     let sandbox = Sandbox::new();
-    let record = json!({"key": HOSTILE, "payload": HOSTILE, "headers": [{"key": HOSTILE, "value": HOSTILE}]});
+    let record = json!({
+        "key": HOSTILE,
+        "payload": HOSTILE,
+        "headers": [{"key": HOSTILE, "value": HOSTILE}],
+    });
     sandbox.run_with(&words("produce -t t --json"), format!("{record}\n")).ok();
     sandbox
 }

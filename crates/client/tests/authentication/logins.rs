@@ -140,7 +140,12 @@ async fn security_30_each_waiting_call_gets_the_refusal() {
     let mut partitions = split.into_partitions();
 
     macro_rules! errors_of {
-        ($($call:expr),*) => { tokio::join!($(async { timeout(LIMIT, $call).await.expect(stringify!($call)).unwrap_err() }),*).into() };
+        ($($call:expr),*) => {
+            tokio::join!($(async {
+                timeout(LIMIT, $call).await.expect(stringify!($call)).unwrap_err()
+            }),*)
+            .into()
+        };
     }
     let errors: [milena::Error; 9] = errors_of!(
         send(&producer),

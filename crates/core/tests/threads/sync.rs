@@ -114,7 +114,14 @@ macro_rules! atomics {
     )*};
 }
 
-atomics!(AtomicBool: bool, AtomicI32: i32, AtomicI64: i64, AtomicU32: u32, AtomicU64: u64, AtomicUsize: usize);
+atomics!(
+    AtomicBool: bool,
+    AtomicI32: i32,
+    AtomicI64: i64,
+    AtomicU32: u32,
+    AtomicU64: u64,
+    AtomicUsize: usize
+);
 
 pub mod oneshot {
     use super::{Scheduled, scheduling_point};

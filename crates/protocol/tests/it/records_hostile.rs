@@ -236,10 +236,17 @@ fn crc_detects_all_flipped_bits() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 2000,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
-    fn flipped_bits_never_panic(codec in codec(), flips in vec((any::<prop::sample::Index>(), 0u8..8), 1..8)) {
+    fn flipped_bits_never_panic(
+        codec in codec(),
+        flips in vec((any::<prop::sample::Index>(), 0u8..8), 1..8),
+    ) {
         let mut bytes = sample(codec).into_bytes().to_vec();
         for (index, bit) in flips {
             let at = index.index(bytes.len());
@@ -255,7 +262,11 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_after_a_valid_start_never_panic(codec in codec(), keep in 0usize..40, tail in vec(any::<u8>(), 0..300)) {
+    fn random_bytes_after_a_valid_start_never_panic(
+        codec in codec(),
+        keep in 0usize..40,
+        tail in vec(any::<u8>(), 0..300),
+    ) {
         let good = sample(codec).into_bytes();
         let body = [&good[61..good.len().min(61 + keep)], &tail].concat();
         use_all(batch_of(codec, 3, &body).bytes());

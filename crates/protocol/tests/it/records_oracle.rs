@@ -28,15 +28,28 @@ const LIMIT: usize = 16 << 20;
 const BASE_SEQUENCE: i32 = 40;
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 200,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn kafka_protocol_crate_decodes_our_batches(records in records(), codec in codec()) {
         let mut builder = BatchBuilder::new(Vec::new());
         for record in &records {
             let headers: Vec<Header<'_>> =
-                record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
-            builder.append(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers);
+                record
+                    .headers
+                    .iter()
+                    .map(|(key, value)| Header { key, value: value.as_deref() })
+                    .collect();
+            builder.append(
+                record.timestamp,
+                record.key.as_deref(),
+                record.value.as_deref(),
+                &headers,
+            );
         }
         let sealed = builder.compress(codec, None, Vec::new()).unwrap().seal(Seal {
             producer_id: 9,
@@ -50,7 +63,11 @@ proptest! {
             decoder.write_all(bytes)?;
             Ok(Bytes::from(decoder.finish()?))
         });
-        let read = oracle::RecordBatchDecoder::decode_with_custom_compression(&mut Bytes::from(sealed), gzip).unwrap();
+        let read = oracle::RecordBatchDecoder::decode_with_custom_compression(
+            &mut Bytes::from(sealed),
+            gzip,
+        )
+        .unwrap();
         prop_assert_eq!(read.compression as i16, codec.id());
         prop_assert_eq!(read.records, records);
     }
@@ -59,19 +76,25 @@ proptest! {
     fn batches_of_kafka_protocol_crate_are_decoded(records in records(), codec in codec()) {
         let mut bytes = BytesMut::new();
         let options = oracle::RecordEncodeOptions { version: 2, compression: oracle_codec(codec) };
-        let gzip = (codec == Compression::Gzip).then_some(|plain: &mut BytesMut, out: &mut BytesMut, _| {
+        let is_gzip = codec == Compression::Gzip;
+        let gzip = is_gzip.then_some(|plain: &mut BytesMut, out: &mut BytesMut, _| {
             let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::default());
             encoder.write_all(plain)?;
             out.extend_from_slice(&encoder.finish()?);
             Ok(())
         });
-        oracle::RecordBatchEncoder::encode_with_custom_compression(&mut bytes, &records, &options, gzip).unwrap();
+        oracle::RecordBatchEncoder::encode_with_custom_compression(
+            &mut bytes, &records, &options, gzip,
+        )
+        .unwrap();
         let mut found = Vec::new();
         for batch in RecordBatches::new(bytes.freeze()) {
             let batch = batch.unwrap();
             prop_assert_eq!(batch.check_crc(), Ok(()));
             prop_assert_eq!(batch.header().attributes.compression(), Ok(codec));
-            found.extend(batch.records(LIMIT).unwrap().map(|record| to_oracle(&batch, record.unwrap())));
+            found.extend(
+                batch.records(LIMIT).unwrap().map(|record| to_oracle(&batch, record.unwrap())),
+            );
         }
         prop_assert_eq!(found, records);
     }

@@ -22,10 +22,17 @@ struct Written {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 200,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
-    fn records_are_encoded_and_decoded_with_all_codecs(written in vec(record(), 1..40), codec in codec()) {
+    fn records_are_encoded_and_decoded_with_all_codecs(
+        written in vec(record(), 1..40),
+        codec in codec(),
+    ) {
         let batch = batch(&written, codec, seal());
         prop_assert_eq!(batch.check_crc(), Ok(()));
         prop_assert_eq!(batch.header().attributes.compression(), Ok(codec));
@@ -40,7 +47,8 @@ proptest! {
             let headers = headers(record);
             let key = record.key.as_deref();
             let value = record.value.as_deref();
-            let expected = builder.len() + builder.record_size(record.timestamp, key, value, &headers);
+            let expected =
+                builder.len() + builder.record_size(record.timestamp, key, value, &headers);
             builder.append(record.timestamp, key, value, &headers);
             prop_assert_eq!(builder.len(), expected);
         }

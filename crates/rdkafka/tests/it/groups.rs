@@ -358,7 +358,10 @@ fn rdkafka_61_transaction_refuses_a_deleted_topics_offset() {
     let member = consumer.group_metadata().unwrap();
     let result = producer.send_offsets_to_transaction(&list(1, Offset::Offset(1)), &member, LONG);
     assert!(
-        matches!(&result, Err(rdkafka::error::KafkaError::Transaction(error)) if error.txn_requires_abort()),
+        matches!(
+            &result,
+            Err(rdkafka::error::KafkaError::Transaction(error)) if error.txn_requires_abort()
+        ),
         "{result:?}"
     );
 }

@@ -96,7 +96,10 @@ async fn schemas_06_only_the_registry_can_say_that_a_schema_is_missing() -> Test
     ] {
         // The failure comes for the schema itself, or for its reference.
         let server = ScriptedRegistry::start(move |head| {
-            let with_reference = json!({"schema": "\"A\"", "references": [{"name": "A", "subject": "a", "version": 1}]});
+            let with_reference = json!({
+                "schema": "\"A\"",
+                "references": [{"name": "A", "subject": "a", "version": 1}],
+            });
             if head.contains("/ids/2") {
                 json(200, &with_reference)
             } else {
@@ -238,7 +241,14 @@ async fn schemas_11_endless_references_are_refused() -> TestResult {
             version += step;
             json(
                 200,
-                &json!({"schema": "\"int\"", "references": [{"name": version.to_string(), "subject": "a", "version": version}]}),
+                &json!({
+                    "schema": "\"int\"",
+                    "references": [{
+                        "name": version.to_string(),
+                        "subject": "a",
+                        "version": version,
+                    }],
+                }),
             )
         });
         assert_error(

@@ -14,7 +14,14 @@ fn logical(base: &str, name: &str) -> Value {
 }
 
 fn fixed(size: usize, name: &str) -> Value {
-    json!({"type": "fixed", "name": "F", "size": size, "logicalType": name, "precision": 6, "scale": 2})
+    json!({
+        "type": "fixed",
+        "name": "F",
+        "size": size,
+        "logicalType": name,
+        "precision": 6,
+        "scale": 2,
+    })
 }
 
 fn avro_record(name: &str, fields: &Value) -> Value {
@@ -167,7 +174,14 @@ fn schemas_10_json_that_does_not_fit_names_its_field() -> TestResult {
 
 #[test]
 fn schemas_03_reader_schema_has_avros_rules() -> TestResult {
-    let suit = |symbols: &[&str]| json!({"type": "enum", "name": "Suit", "symbols": symbols, "default": "A"});
+    let suit = |symbols: &[&str]| {
+        json!({
+            "type": "enum",
+            "name": "Suit",
+            "symbols": symbols,
+            "default": "A",
+        })
+    };
     let writer = json!([
         {"name": "gone", "type": {"type": "map", "values": "string"}},
         {"name": "old", "type": {"type": "array", "items": ["int", "null"]}},
@@ -185,7 +199,11 @@ fn schemas_03_reader_schema_has_avros_rules() -> TestResult {
     };
     let fields = json!([
         {"name": "text", "type": ["null", "string"]},
-        {"name": "added", "type": avro_record("R", &json!([{"name": "x", "type": "int", "default": 4}])), "default": {}},
+        {
+            "name": "added",
+            "type": avro_record("R", &json!([{"name": "x", "type": "int", "default": 4}])),
+            "default": {},
+        },
         {"name": "suit", "type": suit(&["B", "A"])},
         {"name": "new", "aliases": ["old"], "type": {"type": "array", "items": ["null", "double"]}},
     ]);

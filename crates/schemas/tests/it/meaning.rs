@@ -401,7 +401,10 @@ fn schemas_13_field_that_serde_buffers_does_not_guess_its_branch() -> TestResult
         Payment(Paid),
     }
     let kind = json!({"type": "enum", "name": "Kind", "symbols": ["Payment"]});
-    let fields = json!([{"name": "event", "type": (["Failed", "Paid"].map(event))}, {"name": "kind", "type": kind}]);
+    let fields = json!([
+        {"name": "event", "type": (["Failed", "Paid"].map(event))},
+        {"name": "kind", "type": kind},
+    ]);
     let mut row = json!({"type": "record", "name": "Row", "fields": fields});
     let failed = &[0, 2, 0];
     let paid = &[2, 2, 0];
@@ -469,7 +472,13 @@ async fn schemas_13_rust_arrays_are_written_as_they_are_read() -> TestResult {
 /// The values are chosen so that their JSON looks like that of other branches.
 #[tokio::test]
 async fn schemas_14_each_pair_of_branches_keeps_its_values() -> TestResult {
-    let one_field = |name, field| json!({"type": "record", "name": name, "fields": [{"name": field, "type": "string"}]});
+    let one_field = |name, field| {
+        json!({
+            "type": "record",
+            "name": name,
+            "fields": [{"name": field, "type": "string"}],
+        })
+    };
     let branches: [(Value, &[&[u8]]); 16] = [
         (json!("null"), &[b""]),
         (json!("int"), &[b"\x0e"]),
@@ -483,7 +492,13 @@ async fn schemas_14_each_pair_of_branches_keeps_its_values() -> TestResult {
         (json!("bytes"), &[b"\x06\0\0\0", b"\x06\xd7\x6d\xf8"]),
         (json!({"type": "fixed", "name": "F", "size": 3}), &[b"\0\0\0"]),
         (
-            json!({"type": "fixed", "name": "D", "size": 2, "logicalType": "decimal", "precision": 4}),
+            json!({
+                "type": "fixed",
+                "name": "D",
+                "size": 2,
+                "logicalType": "decimal",
+                "precision": 4,
+            }),
             &[b"\x04\xd2"],
         ),
         (
@@ -606,7 +621,11 @@ async fn schemas_14_each_key_of_a_map_is_kept() -> TestResult {
 #[tokio::test]
 async fn schemas_15_odd_avro_field_hides_nothing_and_is_kept() -> TestResult {
     let odd = json!(["string", {"type": "bytes", "logicalType": "big-decimal"}]);
-    let fields = json!([{"name": "s", "type": "string"}, {"name": "u", "type": odd}, {"name": "id", "type": "int"}]);
+    let fields = json!([
+        {"name": "s", "type": "string"},
+        {"name": "u", "type": odd},
+        {"name": "id", "type": "int"},
+    ]);
     let schema = json!({"type": "record", "name": "Paid", "fields": fields});
     let cases: [(&[u8], &str); 2] = [
         (
@@ -737,7 +756,14 @@ async fn schemas_09_protobuf_option_packed_decides_the_bytes() -> TestResult {
 #[tokio::test]
 async fn schemas_03_no_conversion_changes_what_a_value_means() -> TestResult {
     let logical = |base, name| json!({"type": base, "logicalType": name});
-    let decimal = |precision, scale| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
+    let decimal = |precision, scale| {
+        json!({
+            "type": "bytes",
+            "logicalType": "decimal",
+            "precision": precision,
+            "scale": scale,
+        })
+    };
     let texts = [json!("string"), logical("string", "uuid")];
     let bytes = [
         json!("bytes"),

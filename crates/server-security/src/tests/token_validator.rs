@@ -33,7 +33,12 @@ impl ProviderKey {
         let public_key = self.1.public_key().unwrap();
         let (x, y) = public_key.last_chunk::<64>().unwrap().split_at(32);
         let [x, y] = [x, y].map(|number| BASE64_URL_SAFE_NO_PAD.encode(number));
-        let keys = json!({ "keys": [{ "kty": "oct" }, { "kty": "EC", "crv": "P-256", "kid": self.0, "x": x, "y": y }] });
+        let keys = json!({
+            "keys": [
+                { "kty": "oct" },
+                { "kty": "EC", "crv": "P-256", "kid": self.0, "x": x, "y": y },
+            ],
+        });
         std::fs::write(file, keys.to_string()).unwrap();
     }
 

@@ -16,11 +16,12 @@ use crate::sim::client_clock_ms;
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for ((_, partition), log) in &history.archive.logs {
-        let thin = log.thin_commits.first().map(|UnderReplicatedCommit { at, offset, copies, required }| {
-            (
-                "too few copies",
-                format!("has the high watermark {offset} at {at:?} with {copies} of {required} copies"),
-            )
+        let thin = log.thin_commits.first().map(|commit| {
+            let UnderReplicatedCommit { at, offset, copies, required } = commit;
+            let text = format!(
+                "has the high watermark {offset} at {at:?} with {copies} of {required} copies"
+            );
+            ("too few copies", text)
         });
         // The share coordinator deletes its old records itself.
         let removal = if log.topic == SHARE_STATE_TOPIC {

@@ -1,4 +1,5 @@
-//! [`Evidence`]: the responses that allow a consumer to start at an offset, or to move its position without a record.
+//! [`Evidence`]: the responses that allow a consumer to start at an offset, or to move its position
+//! without a record.
 
 use std::ops::Range;
 

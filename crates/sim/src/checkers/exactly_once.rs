@@ -130,7 +130,8 @@ fn check_inputs(history: &History, output: &[Written], verdict: &mut Verdict) {
     {
         if let Some(record) = written.index.and_then(|index| records.get(index))
             && let Some(input) = record.input.and_then(|id| inputs.get(&id))
-            && let Some((other_index, other)) = results.insert(input.id, (written.index, record.attempt))
+            && let Some((other_index, other)) =
+                results.insert(input.id, (written.index, record.attempt))
             // `check_attempts` judges two copies of one record.
             && other_index != written.index
         {

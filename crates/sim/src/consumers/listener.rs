@@ -1,4 +1,5 @@
-//! [`Listener`]: the callbacks of a member. They can be slow, fail, seek, write an open batch, and commit.
+//! [`Listener`]: the callbacks of a member. They can be slow, fail, seek, write an open batch, and
+//! commit.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! [`Control`]: what a program does with the control of its consumer. Another task of the program seeks and pauses with it.
+//! [`Control`]: what a program does with the control of its consumer. Another task of the program
+//! seeks and pauses with it.
 
 use std::sync::Arc;
 

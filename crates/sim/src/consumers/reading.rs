@@ -126,12 +126,16 @@ impl Reading {
             let commits_when_idle = self.worker.is_none() && self.must_commit();
             let polled = tokio::select! {
                 biased;
-                order = next_order(&mut orders, self.worker.as_ref()) => return order.map_or(LoopEnd::Failed, LoopEnd::Ordered),
+                order = next_order(&mut orders, self.worker.as_ref()) => {
+                    return order.map_or(LoopEnd::Failed, LoopEnd::Ordered);
+                }
                 polled = source.next() => polled,
-                () = sleep(ms(1) + program.up_to(ms(200))), if has_timeout => match program.plan.style {
-                    ReadStyle::Stream if program.rng().one_in(4) => return LoopEnd::NewStream,
-                    _ => continue,
-                },
+                () = sleep(ms(1) + program.up_to(ms(200))), if has_timeout => {
+                    match program.plan.style {
+                        ReadStyle::Stream if program.rng().one_in(4) => return LoopEnd::NewStream,
+                        _ => continue,
+                    }
+                }
                 () = sleep(IDLE_TIMEOUT), if commits_when_idle => {
                     if program.sim.phase() != Phase::Running {
                         self.commit(source.reader()).await;

@@ -1,4 +1,5 @@
-//! [`Archive`]: all batches that were ever committed, even if retention, compaction or a deletion has removed them since.
+//! [`Archive`]: all batches that were ever committed, even if retention, compaction or a deletion
+//! has removed them since.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

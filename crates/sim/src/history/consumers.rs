@@ -1,4 +1,5 @@
-//! [`ConsumerHistory`]: what the programs with consumers have done, and what the brokers have sent to them.
+//! [`ConsumerHistory`]: what the programs with consumers have done, and what the brokers have sent
+//! to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

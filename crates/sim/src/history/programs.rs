@@ -1,4 +1,5 @@
-//! [`Instance`]: one start of a program with transactions or in a share group. Times count from the start of the run.
+//! [`Instance`]: one start of a program with transactions or in a share group. Times count from the
+//! start of the run.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! [`TransactionHistory`]: what the programs with transactions did and were told. Times count from the start of the run.
+//! [`TransactionHistory`]: what the programs with transactions did and were told. Times count from
+//! the start of the run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! [`CoordinatorPlan`]: the brokers' settings for consumer groups, and the settings in which the members of a group must agree.
+//! [`CoordinatorPlan`]: the brokers' settings for consumer groups, and the settings in which the
+//! members of a group must agree.
 
 use std::time::Duration;
 

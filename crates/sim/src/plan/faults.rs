@@ -1,4 +1,5 @@
-//! [`FaultKind`]: the kinds of faults that a seed turns on. Each is one of the [`SeedChoices`], with a name such as `fault/dead-host`.
+//! [`FaultKind`]: the kinds of faults that a seed turns on. Each is one of the [`SeedChoices`],
+//! with a name such as `fault/dead-host`.
 
 use crate::choices::SeedChoices;
 

@@ -1,4 +1,5 @@
-//! [`SharePlan`]: the workers of the share group, its settings, and the brokers' settings for share groups.
+//! [`SharePlan`]: the workers of the share group, its settings, and the brokers' settings for share
+//! groups.
 
 use std::time::Duration;
 

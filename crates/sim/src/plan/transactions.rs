@@ -1,4 +1,5 @@
-//! [`TransactionPlan`]: the programs with transactions, their topics, and the brokers' settings for them.
+//! [`TransactionPlan`]: the programs with transactions, their topics, and the brokers' settings for
+//! them.
 
 use std::time::Duration;
 

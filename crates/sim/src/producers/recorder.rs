@@ -1,4 +1,5 @@
-//! [`ProducerRecorder`]: writes the calls of a producer's program and their results into the history.
+//! [`ProducerRecorder`]: writes the calls of a producer's program and their results into the
+//! history.
 
 use std::sync::Arc;
 use std::time::Duration;

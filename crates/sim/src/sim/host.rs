@@ -448,7 +448,12 @@ async fn accept(
             let _listens = backlog.send(arrival);
         }
     };
-    tokio::join!(biased; sorting, accept_in_order(&sim, id, &entry, internal), accept_in_order(&sim, id, &entry, clients));
+    tokio::join!(
+        biased;
+        sorting,
+        accept_in_order(&sim, id, &entry, internal),
+        accept_in_order(&sim, id, &entry, clients)
+    );
 }
 
 async fn accept_in_order(

@@ -1,4 +1,5 @@
-//! [`Observer`]: is called synchronously for each change of a replica, and copies committed batches into the history's archive.
+//! [`Observer`]: is called synchronously for each change of a replica, and copies committed batches
+//! into the history's archive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! [`WireObserver`]: reads the frames of a client, so that the checkers do not depend on the client's own code.
+//! [`WireObserver`]: reads the frames of a client, so that the checkers do not depend on the
+//! client's own code.
 //!
 //! It records what the client has produced, fetched, acquired and committed, and the assignments of
 //! a member.

@@ -470,7 +470,11 @@ fn open_to_crash(fs: &SharedFileSystem, recovery_point: i64) -> Result<Log> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 200,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     #[ignore = "second tier: it is slow"]
@@ -492,7 +496,8 @@ proptest! {
             }
             model.in_flight.clear();
             if let Ok(mut log) = open_to_crash(&fs, recovery_point) {
-                let last_cleaning = actions.iter().rposition(|action| matches!(action, Action::Clean));
+                let last_cleaning =
+                    actions.iter().rposition(|action| matches!(action, Action::Clean));
                 for (number, action) in actions.iter().enumerate() {
                     if in_cleaning && last_cleaning == Some(number) {
                         faulty.cut_power_after(cut_after % 60);

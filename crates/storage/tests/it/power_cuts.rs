@@ -134,7 +134,11 @@ fn log_31_first_record_of_a_new_segment_survives() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 200,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn log_31_random_power_cuts_lose_no_acknowledged_records(

@@ -690,7 +690,11 @@ fn write_until_power_cut(fs: &SharedFileSystem, options: LogOptions, first: usiz
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 256,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     /// Several power cuts, each at any operation and with any kind of incomplete last write. All
     /// acknowledged records are there once and in order. After them, there can only be a prefix of
@@ -711,8 +715,15 @@ config.segment_bytes = segment_bytes;
             faulty.restart(CrashPlan::Torn(seed)).unwrap();
             let log = open(&fs, every_batch(config.clone()));
             let found: Vec<_> = read_all(&log, 777).into_iter().map(|(_, value)| value).collect();
-            prop_assert!(found.starts_with(&expected), "{} acknowledged, found {found:?}", expected.len());
-            prop_assert!(found.len() <= expected.len() + 4, "only the batch in progress can be added");
+            prop_assert!(
+                found.starts_with(&expected),
+                "{} acknowledged, found {found:?}",
+                expected.len()
+            );
+            prop_assert!(
+                found.len() <= expected.len() + 4,
+                "only the batch in progress can be added"
+            );
             expected = found;
             first += 100;
         }
@@ -721,7 +732,11 @@ config.segment_bytes = segment_bytes;
     /// Without syncs, any number of records can be lost, but only at the end: the log has no gaps
     /// and no damage.
     #[test]
-    fn log_31_other_policies_keep_a_prefix(operations in 0u64..200, seed: u64, segment_bytes in 200i32..1500) {
+    fn log_31_other_policies_keep_a_prefix(
+        operations in 0u64..200,
+        seed: u64,
+        segment_bytes in 200i32..1500,
+    ) {
         let (faulty, fs) = faulty();
         let config = small_segments(segment_bytes);
         faulty.cut_power_after(operations);

@@ -384,7 +384,10 @@ proptest! {
 
     #[test]
     fn transactions_46_state_survives_power_cuts_and_truncation(
-        rounds in prop::collection::vec((prop::collection::vec("[abc][+-]?", 1..12), 0..4, any::<u64>()), 1..8),
+        rounds in prop::collection::vec(
+            (prop::collection::vec("[abc][+-]?", 1..12), 0..4, any::<u64>()),
+            1..8,
+        ),
     ) {
         let faulty = FaultyFileSystem::new(disk());
         let fs: SharedFileSystem = Arc::new(faulty.clone());
@@ -401,7 +404,8 @@ proptest! {
                 let recovery_point = log.recovery_point();
                 let high_watermark = offset;
                 faulty.restart(CrashPlan::Torn(seed)).unwrap();
-                let restart = LogOptions { recovery_point, high_watermark, ..options(small_segments(400)) };
+                let restart =
+                    LogOptions { recovery_point, high_watermark, ..options(small_segments(400)) };
                 log = open(&fs, LogOptions { clean_shutdown: event == 1, ..restart });
             }
             prop_assert_eq!(read_committed(&log).0, expected(&script_of(&log)));

@@ -169,7 +169,11 @@ async fn check_round_trip(url: &str, place: &str) -> Result<()> {
     let schema = registry.version("python-AVRO-value", Version::Latest).await?.schema;
     python.write(&line_of(Format::Avro, &AvroSerializer::new(&registry, schema)?, &order).await?);
     let avro_json = json!({
-        "id": order.id, "at": "2030-01-31T12:00:00.000005Z", "day": "1969-12-31", "price": "-12.30", "state": "PAID",
+        "id": order.id,
+        "at": "2030-01-31T12:00:00.000005Z",
+        "day": "1969-12-31",
+        "price": "-12.30",
+        "state": "PAID",
         "payments": [null, 1i64 << 40, {"last": "42"}], "places": {"from": null, "to": city},
     });
 
@@ -185,7 +189,12 @@ async fn check_round_trip(url: &str, place: &str) -> Result<()> {
         "the reference requires a city"
     );
 
-    let protobuf_json = json!({"@type": MESSAGE, "at": "1970-01-01T00:01:00.000005Z", "places": [city], "cash": -(1i64 << 40)});
+    let protobuf_json = json!({
+        "@type": MESSAGE,
+        "at": "1970-01-01T00:01:00.000005Z",
+        "places": [city],
+        "cash": -(1i64 << 40),
+    });
     let at = Some(Timestamp { seconds: 60, nanos: 5_000 });
     let order =
         ProtobufOrder { at, places: vec![city], payment: Some(ProtobufPayment::Cash(-(1 << 40))) };

@@ -55,7 +55,8 @@ async fn share_30_kafkas_tools_work() -> Result<()> {
     let broker = Broker::start(config).await?;
     create_topic(&broker.bootstrap(), NewTopic::new("t").partitions(1)).await?;
     let mut tools = KafkaTools::start(broker.bootstrap())?;
-    let settings = "share.auto.offset.reset=earliest,share.isolation.level=read_committed,errors.deadletterqueue.topic.name=dlq.t";
+    let settings = "share.auto.offset.reset=earliest,share.isolation.level=read_committed,\
+        errors.deadletterqueue.topic.name=dlq.t";
     tools.on_broker(
         &format!("ConfigCommand --alter --group queue --add-config {settings}"),
         &["Completed"],

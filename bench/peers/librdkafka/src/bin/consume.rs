@@ -123,7 +123,8 @@ fn main() {
     let w = t.elapsed().as_secs_f64();
     let (c1, rss) = cpu_and_memory();
     println!(
-        "{{\"client\":\"librdkafka-{}\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",
+        "{{\"client\":\"librdkafka-{}\",\"consumed\":{n},\"bytes\":{bytes},\"wall_s\":{w:.3},\
+         \"rec_per_s\":{:.0},\"cpu_us_per_rec\":{:.3},\"rss_mb\":{rss}}}",
         args.mode,
         n as f64 / w,
         (c1 - c0) * 1e6 / n as f64

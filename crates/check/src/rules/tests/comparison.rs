@@ -35,13 +35,13 @@ impl Layout {
             let ids: Vec<String> = group.iter().copied().map(order_id).collect();
             let value = match self {
                 Self::Array => json!({ "first": ids[0], "orders": ids }).to_string(),
-                Self::Objects => {
-                    json!({ "orders": ids.iter().map(|id| json!({ "id": id })).collect::<Vec<_>>() })
-                        .to_string()
-                }
+                Self::Objects => json!({
+                    "orders": ids.iter().map(|id| json!({ "id": id })).collect::<Vec<_>>(),
+                })
+                .to_string(),
                 Self::FieldNames => {
-                    json!(ids.iter().map(|id| (id, json!({ "a": 1, "b": 2 }))).collect::<BTreeMap<_, _>>())
-                        .to_string()
+                    let entries = ids.iter().map(|id| (id, json!({ "a": 1, "b": 2 })));
+                    json!(entries.collect::<BTreeMap<_, _>>()).to_string()
                 }
                 Self::LinesOfText => {
                     json!({ "body": format!("Your orders:\n{}", ids.join("\n")) }).to_string()
@@ -83,13 +83,18 @@ fn all_orders() -> Vec<u32> {
 
 proptest! {
     #[test]
-    fn check_45_each_output_that_is_not_compared_whole_is_named(service in prop::sample::select(&Service::ALL[..])) {
+    fn check_45_each_output_that_is_not_compared_whole_is_named(
+        service in prop::sample::select(&Service::ALL[..]),
+    ) {
         let runs = [&service.run(1, 0..4), &service.run(2, (0..4).rev())];
         let parts = Reference::derive(&runs, &CompareOptions::default()).unwrap().parts();
         let omissions = omissions(&parts, &["metrics".to_owned()].into(), true);
 
-        let is_compared_whole = matches!(service, Service::Copies | Service::Inserts | Service::Upserts);
-        let names_a_part = omissions.iter().any(|omission| matches!(omission, Omission::Fields(..) | Omission::RestOf(_)));
+        let is_compared_whole =
+            matches!(service, Service::Copies | Service::Inserts | Service::Upserts);
+        let names_a_part = omissions
+            .iter()
+            .any(|omission| matches!(omission, Omission::Fields(..) | Omission::RestOf(_)));
         prop_assert_eq!(names_a_part, !is_compared_whole);
         prop_assert!(omissions.contains(&Omission::Topic("metrics".to_owned())));
     }
@@ -97,7 +102,10 @@ proptest! {
     #[test]
     fn check_26_verdict_follows_the_ids_however_they_are_grouped(
         layout in prop::sample::select(&Layout::ALL[..]),
-        deliveries in vec(prop_oneof![1 => Just(0), 60 => Just(1), 1 => Just(2_usize)], ORDERS as usize),
+        deliveries in vec(
+            prop_oneof![1 => Just(0), 60 => Just(1), 1 => Just(2_usize)],
+            ORDERS as usize,
+        ),
         size in 1..12_usize,
         is_exactly_once: bool,
     ) {
@@ -106,13 +114,19 @@ proptest! {
         let reference = Reference::derive(&runs, &options).unwrap();
         prop_assert!(!reference.needs_control());
 
-        let mut orders: Vec<u32> = (0..ORDERS).filter(|number| deliveries[*number as usize] > 0).collect();
+        let mut orders: Vec<u32> =
+            (0..ORDERS).filter(|number| deliveries[*number as usize] > 0).collect();
         let lost = ORDERS as usize - orders.len();
         // An object cannot have a name twice, so the repeated orders begin a new record.
-        let repeated: Vec<u32> = (0..ORDERS).filter(|number| deliveries[*number as usize] > 1).collect();
+        let repeated: Vec<u32> =
+            (0..ORDERS).filter(|number| deliveries[*number as usize] > 1).collect();
         let mut actual = layout.bundle(&orders, size);
         if let Layout::FieldNames = layout {
-            actual.topics.entry("out".to_owned()).or_default().extend_from_slice(layout.bundle(&repeated, size).records("out"));
+            actual
+                .topics
+                .entry("out".to_owned())
+                .or_default()
+                .extend_from_slice(layout.bundle(&repeated, size).records("out"));
         } else {
             orders.extend(&repeated);
             actual = layout.bundle(&orders, size);
@@ -121,7 +135,10 @@ proptest! {
         prop_assert_eq!(difference.missing() as usize, lost);
         let is_wrong = lost > 0 || (is_exactly_once && !repeated.is_empty());
         let guarantee = Guarantee { is_exactly_once, ..Guarantee::default() };
-        prop_assert_eq!(judge(&finished(), &difference, &guarantee).verdict, if is_wrong { Failed } else { Passed });
+        prop_assert_eq!(
+            judge(&finished(), &difference, &guarantee).verdict,
+            if is_wrong { Failed } else { Passed }
+        );
     }
 
     #[test]
@@ -130,19 +147,27 @@ proptest! {
         size in 2..10_usize,
         lost in prop::option::of(0..ORDERS),
     ) {
-        let reference = Reference::derive(&[&layout.bundle(&all_orders(), 10)], &options(None)).unwrap();
+        let reference =
+            Reference::derive(&[&layout.bundle(&all_orders(), 10)], &options(None)).unwrap();
         let orders: Vec<u32> = (0..ORDERS).filter(|number| Some(*number) != lost).collect();
-        let judgement = judge(&finished(), &reference.compare(&layout.bundle(&orders, size)), &Guarantee::default());
+        let judgement = judge(
+            &finished(),
+            &reference.compare(&layout.bundle(&orders, size)),
+            &Guarantee::default(),
+        );
         prop_assert_eq!(judgement.verdict, if lost.is_some() { Failed } else { Undecided });
         let advice = Advice::UseIdField { field: "id".to_owned(), are_ids_long: true };
         prop_assert!(judgement.advice.contains(&advice), "{:?}", judgement.advice);
     }
 
     #[test]
-    fn check_25_control_run_shows_that_no_model_service_is_compared_blindly(service in prop::sample::select(&Service::ALL[..])) {
+    fn check_25_control_run_shows_that_no_model_service_is_compared_blindly(
+        service in prop::sample::select(&Service::ALL[..]),
+    ) {
         let runs = [&service.run(1, 0..10), &service.run(2, (0..10).rev())];
         let reference = Reference::derive(&runs, &CompareOptions::default()).unwrap();
-        let is_compared_whole = matches!(service, Service::Copies | Service::Inserts | Service::Upserts);
+        let is_compared_whole =
+            matches!(service, Service::Copies | Service::Inserts | Service::Upserts);
         prop_assert_eq!(reference.needs_control(), !is_compared_whole);
         prop_assert!(reference.test_with(&service.run(3, 0..9)).is_ok());
     }

@@ -100,9 +100,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn check_43_dead_letter_excuses_all_results_of_its_input_if_it_can_be_attributed(shop in shops(), letters in letter_counts()) {
-        let is_anonymous = shop.style == LetterStyle::Anonymous && letters.iter().any(|copies| *copies > 0);
-        prop_assert_eq!(shop.verdict(&shop.run(&letters)), if is_anonymous { Undecided } else { Passed });
+    fn check_43_dead_letter_excuses_all_results_of_its_input_if_it_can_be_attributed(
+        shop in shops(),
+        letters in letter_counts(),
+    ) {
+        let is_anonymous =
+            shop.style == LetterStyle::Anonymous && letters.iter().any(|copies| *copies > 0);
+        prop_assert_eq!(
+            shop.verdict(&shop.run(&letters)),
+            if is_anonymous { Undecided } else { Passed }
+        );
     }
 
     #[test]
@@ -126,7 +133,8 @@ proptest! {
         }
 
         // With `--id-field`, the other shipment still has the id.
-        let is_provable = shop.style != LetterStyle::Anonymous && !(shop.uses_id_field && output == "shipments");
+        let is_provable =
+            shop.style != LetterStyle::Anonymous && !(shop.uses_id_field && output == "shipments");
         let verdict = shop.verdict(&actual);
         prop_assert!(verdict == Failed || (verdict == Undecided && !is_provable), "{:?}", verdict);
     }

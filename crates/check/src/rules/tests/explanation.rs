@@ -268,10 +268,15 @@ proptest! {
         run.last.is_fetched = resumed_at.is_some();
 
         let invoices = |has_result: &dyn Fn(usize) -> bool| {
-            result(&(0..ORDERS).filter(|order| has_result(*order)).map(|order| format!(r#"k={{"id":{order}}} "#)).collect::<String>())
+            let orders = (0..ORDERS).filter(|order| has_result(*order));
+            result(&orders.map(|order| format!(r#"k={{"id":{order}}} "#)).collect::<String>())
         };
         let is_read = |order| order < SURVIVOR || resumed_at.is_some_and(|offset| order >= offset);
-        let judgement = judge_results(&run, &invoices(&|_| true), &invoices(&|order| is_read(order) && Some(order) != lost));
+        let judgement = judge_results(
+            &run,
+            &invoices(&|_| true),
+            &invoices(&|order| is_read(order) && Some(order) != lost),
+        );
 
         let expected = match (resumed_at, lost) {
             (None | Some(SURVIVOR), Some(..SURVIVOR)) => Undecided,
@@ -279,8 +284,14 @@ proptest! {
             _ => Failed,
         };
         prop_assert_eq!(judgement.verdict, expected);
-        prop_assert_eq!(judgement.advice.contains(&Advice::ResetsToLatest), resumed_at > Some(SURVIVOR));
-        prop_assert_eq!(judgement.facts.contains(&Fact::StoppedAtExpiredOffsets), resumed_at.is_none());
+        prop_assert_eq!(
+            judgement.advice.contains(&Advice::ResetsToLatest),
+            resumed_at > Some(SURVIVOR)
+        );
+        prop_assert_eq!(
+            judgement.facts.contains(&Fact::StoppedAtExpiredOffsets),
+            resumed_at.is_none()
+        );
     }
 
     #[test]

@@ -152,7 +152,8 @@ proptest! {
         }
         let reference = Reference::derive(&[&steady, &backlog], &options).unwrap();
 
-        let mut orders: Vec<u32> = ids.zip(&deliveries).flat_map(|(id, times)| vec![id; *times]).collect();
+        let mut orders: Vec<u32> =
+            ids.zip(&deliveries).flat_map(|(id, times)| vec![id; *times]).collect();
         let middle = rotation % orders.len().max(1);
         orders.rotate_left(middle);
         let tolerates_redelivery = match service {
@@ -160,10 +161,16 @@ proptest! {
             Service::AddsUp | Service::AddsUpWithTimestamp | Service::Inserts => false,
             _ => !is_exactly_once,
         };
-        let is_wrong = deliveries.contains(&0) || (deliveries.contains(&2) && !tolerates_redelivery);
+        let is_wrong =
+            deliveries.contains(&0) || (deliveries.contains(&2) && !tolerates_redelivery);
         let guarantee = Guarantee { is_exactly_once, ..Guarantee::default() };
         let judgement = judge(&finished(), &reference.compare(&service.run(3, orders)), &guarantee);
-        prop_assert_eq!(judgement.verdict, if is_wrong { Failed } else { Passed }, "{:?}", reference.parts());
+        prop_assert_eq!(
+            judgement.verdict,
+            if is_wrong { Failed } else { Passed },
+            "{:?}",
+            reference.parts()
+        );
     }
 
     #[test]
@@ -172,7 +179,8 @@ proptest! {
         lost in 0..8_u32,
     ) {
         let backlog = service.run(2, (0..8).rev().filter(|id| *id != lost));
-        let derived = Reference::derive(&[&service.run(1, 0..8), &backlog], &CompareOptions::default());
+        let derived =
+            Reference::derive(&[&service.run(1, 0..8), &backlog], &CompareOptions::default());
         let undecided = derived.unwrap_err();
         prop_assert!(undecided.facts.len() > 1);
         prop_assert_eq!(undecided.advice, [Advice::SuspectRaceOrHang, Advice::MakeRepeatable]);
@@ -181,7 +189,8 @@ proptest! {
     /// Each id is a prefix of the next one.
     #[test]
     fn check_21_exactly_the_unwritten_ids_are_missing(is_written in vec(any::<bool>(), 1..8)) {
-        let ids: Vec<_> = (0..is_written.len()).map(|zeros| format!("order-10{}", "0".repeat(zeros))).collect();
+        let ids: Vec<_> =
+            (0..is_written.len()).map(|zeros| format!("order-10{}", "0".repeat(zeros))).collect();
         let written = ids.iter().zip(&is_written).filter(|(_, is_written)| **is_written);
         let text: Vec<_> = written.map(|(id, _)| format!("k=<{id}>")).collect();
         let difference = Difference::of_ids(&ids, &result(&text.join(" "))).unwrap();
@@ -191,33 +200,47 @@ proptest! {
     /// The program has committed everything at once, and delivers its results after these pauses.
     #[test]
     fn check_19_program_that_makes_progress_is_never_cut_off(pauses in vec(1..90_u64, 1..12)) {
-        let times: Vec<u64> = (1..=pauses.len()).map(|count| pauses[..count].iter().sum()).collect();
+        let times: Vec<u64> =
+            (1..=pauses.len()).map(|count| pauses[..count].iter().sum()).collect();
         let ended = wait(Patience::Full, |second| {
             let done = times.iter().filter(|time| **time <= second).count() as u64;
-            Sample { result_version: done, missing: Some(times.len() as u64 - done), ..finished().last }
+            let missing = Some(times.len() as u64 - done);
+            Sample { result_version: done, missing, ..finished().last }
         });
         prop_assert_eq!(ended, (Ending::Finished, pauses.iter().sum()));
     }
 
     #[test]
     fn check_42_only_an_observe_that_never_works_ends_the_first_run_early(is_unobserved: bool) {
-        let (ending, _) = wait(Patience::WhileObservable, |_| Sample { is_unobserved, ..finished().last });
+        let (ending, _) =
+            wait(Patience::WhileObservable, |_| Sample { is_unobserved, ..finished().last });
         prop_assert_eq!(ending, if is_unobserved { Ending::Unobserved } else { Ending::TimedOut });
     }
 
     /// The advice must not lead to the same notice again.
     #[test]
-    fn check_41_suggested_input_is_not_slow(total in 1..100_000_usize, handled in 1..1_000_usize, millis in 0..5_000_u64) {
+    fn check_41_suggested_input_is_not_slow(
+        total in 1..100_000_usize,
+        handled in 1..1_000_usize,
+        millis in 0..5_000_u64,
+    ) {
         let time = Duration::from_millis(millis * handled as u64);
         let slow = SlowInput::detect(total, handled, time);
         prop_assert!(slow.is_some() || total as u64 * millis <= 60_000 || total <= 100);
         if let Some(slow) = slow {
-            prop_assert!(slow.enough_lines < total && SlowInput::detect(slow.enough_lines, handled, time).is_none());
+            prop_assert!(
+                slow.enough_lines < total
+                    && SlowInput::detect(slow.enough_lines, handled, time).is_none()
+            );
         }
     }
 
     #[test]
-    fn check_19_duplicates_are_no_progress(period in 1..80_u64, missing in 0..2_u64, rereads: bool) {
+    fn check_19_duplicates_are_no_progress(
+        period in 1..80_u64,
+        missing in 0..2_u64,
+        rereads: bool,
+    ) {
         let (ending, _) = wait(Patience::Full, |second| Sample {
             commits: Commits::Behind(3),
             rereads: if rereads { second / period } else { 0 },
@@ -230,14 +253,35 @@ proptest! {
 
     #[test]
     fn check_22_faults_and_waits_follow_from_the_reference(
-        [has_group, commits, has_transactions, writes, has_dependency, is_input_compacted]: [bool; 6],
+        [has_group, commits, has_transactions, writes, has_dependency, is_input_compacted]:
+            [bool; 6],
         seconds in 0..120_u64,
     ) {
         let written_topics = writes.then(|| "out".to_owned()).into_iter().collect();
-        let usage = Usage { has_group, commits, has_transactions, awaits_acknowledgements: writes, written_topics, ..Usage::default() };
+        let usage = Usage {
+            has_group,
+            commits,
+            has_transactions,
+            awaits_acknowledgements: writes,
+            written_topics,
+            ..Usage::default()
+        };
         let steps = StepProfile { steps: vec![2; has_dependency.into()], ..StepProfile::default() };
-        let profile = Profile { usage, steps, commits_reach_end: commits, commit_interval: Duration::from_secs(seconds), ..Profile::default() };
-        let setting = Setting { has_fixed_address: false, has_sigterm: true, has_break_script: has_dependency, has_feed: true, is_input_compacted, can_compare: true };
+        let profile = Profile {
+            usage,
+            steps,
+            commits_reach_end: commits,
+            commit_interval: Duration::from_secs(seconds),
+            ..Profile::default()
+        };
+        let setting = Setting {
+            has_fixed_address: false,
+            has_sigterm: true,
+            has_break_script: has_dependency,
+            has_feed: true,
+            is_input_compacted,
+            can_compare: true,
+        };
         for fault in Fault::all() {
             let applies = match fault.name() {
                 name if name.contains("dependency") => has_dependency,
@@ -251,7 +295,12 @@ proptest! {
                 name if name.contains("transaction") => has_transactions,
                 _ => true,
             };
-            prop_assert_eq!(profile.reason_to_skip(fault, setting).is_none(), applies, "{:?}", fault);
+            prop_assert_eq!(
+                profile.reason_to_skip(fault, setting).is_none(),
+                applies,
+                "{:?}",
+                fault
+            );
         }
         prop_assert!(profile.request_timeout() > profile.commit_interval * 2);
         prop_assert!(profile.feed_share(profile.commit_interval) < 0.11);
@@ -293,16 +342,26 @@ proptest! {
     /// The program stores and commits full batches. Its input arrives in portions, and it is
     /// sampled after each of them.
     #[test]
-    fn check_19_shutdown_hides_a_hang_but_an_incomplete_batch_is_none(batch in 1..=200_usize, portion in 1..=50_usize) {
+    fn check_19_shutdown_hides_a_hang_but_an_incomplete_batch_is_none(
+        batch in 1..=200_usize,
+        portion in 1..=50_usize,
+    ) {
         let mut steady = Completion::new(Profile::default(), TIMEOUT, Patience::Full);
         for (second, fed) in (1..).zip((portion..=1_000).step_by(portion)) {
             // The sample sees the new portion before the program has committed any of it.
             let committed = ((fed - portion) / batch * batch) as i64;
-            steady.update(Duration::from_secs(second), Sample { fed, committed, ..Sample::default() });
+            steady.update(
+                Duration::from_secs(second),
+                Sample { fed, committed, ..Sample::default() },
+            );
         }
 
         let has_hung = |uncommitted| {
-            let last = Sample { commits: Commits::Behind(uncommitted), missing: Some(uncommitted), ..Sample::default() };
+            let last = Sample {
+                commits: Commits::Behind(uncommitted),
+                missing: Some(uncommitted),
+                ..Sample::default()
+            };
             has_hung_until_shutdown(Ending::TimedOut, last, &steady.profile)
         };
         prop_assert!(!has_hung(batch as u64 - 1));

@@ -36,7 +36,11 @@ proptest! {
     ) {
         let steady = run(&orders);
         let reference = Reference::derive(&[&steady], &options()).unwrap();
-        let reached = Fact::ReachedInputs { source: reference.parts()[0].source.clone(), inputs: orders.len(), total: ORDERS };
+        let reached = Fact::ReachedInputs {
+            source: reference.parts()[0].source.clone(),
+            inputs: orders.len(),
+            total: ORDERS,
+        };
         prop_assert_eq!(reference.count_reached_inputs(), [reached]);
 
         let mut expected = (2 * repeats as u64, 0);

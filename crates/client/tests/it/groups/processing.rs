@@ -41,7 +41,10 @@ async fn processor_01_dropped_run_commits_no_unfinished_record() -> TestResult {
     });
     tokio::select! {
         ended = run => return Err(format!("the run has ended: {ended:?}").into()),
-        committed = async { finished.acquire_many(9).await?.forget(); TestResult::Ok(control.commit().await?) } => committed?,
+        committed = async {
+            finished.acquire_many(9).await?.forget();
+            TestResult::Ok(control.commit().await?)
+        } => committed?,
     }
     assert_eq!(committed(&broker).await?, Some(4));
     broker.shutdown().await?;

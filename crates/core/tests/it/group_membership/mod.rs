@@ -490,7 +490,10 @@ fn consumer_10_no_offset_and_no_policy_is_an_error() {
     world.run(secs(5));
     let failed = &world.members[0].failed;
     assert!(
-        matches!(&failed[..], [error] if error.to_string().starts_with("group `g` has no committed offset")),
+        matches!(
+            &failed[..],
+            [error] if error.to_string().starts_with("group `g` has no committed offset")
+        ),
         "{failed:?}"
     );
 }

@@ -128,9 +128,10 @@ fn consumer_98_freeze_takes_back_the_records_of_a_stream() {
     member.harness.turn_at(member.harness.now + secs(43));
     assert!(!polled.origin.advance_stream(2));
     world.run(ms(100));
-    assert!(
-        matches!(world.members[0].poll_once(), Some(GroupEvent::Fetched(Ok(rest))) if rest.from == 1)
-    );
+    assert!(matches!(
+        world.members[0].poll_once(),
+        Some(GroupEvent::Fetched(Ok(rest))) if rest.from == 1
+    ));
 }
 
 #[test]

@@ -202,9 +202,10 @@ fn invalid_record_and_its_batch_get_different_errors() {
     let sent: Vec<_> = ["a", "b", "c"].iter().map(|value| test.send(0, value)).collect();
     let errors: Vec<ProduceError> =
         test.outcomes(sent).into_iter().map(|o| o.expect_err("refused")).collect();
-    assert!(
-        matches!(&errors[1], ProduceError::InvalidRecord { message, .. } if &**message == "the key is missing")
-    );
+    assert!(matches!(
+        &errors[1],
+        ProduceError::InvalidRecord { message, .. } if &**message == "the key is missing"
+    ));
     for mate in [&errors[0], &errors[2]] {
         assert!(
             matches!(mate, ProduceError::BatchMate { code: ErrorCode::INVALID_RECORD, .. }),

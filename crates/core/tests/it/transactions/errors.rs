@@ -105,7 +105,10 @@ fn transaction_errors_02_abortable_errors_keep_the_producer() {
         for (version, api, code) in cases {
             let (mut test, result) = run(version, api, code);
             assert!(
-                matches!(&result, Err(TransactionError::Abortable(cause)) if cause.code == Some(code)),
+                matches!(
+                    &result,
+                    Err(TransactionError::Abortable(cause)) if cause.code == Some(code)
+                ),
                 "{api}: {result:?}"
             );
             assert_fails(result, text);

@@ -78,26 +78,29 @@ fn kafka_protocol_crate_reads_and_writes_the_same_bytes() {
         ($($Message:ident)*) => { $(agree::<ours::$Message, theirs::$Message>();)* };
     }
     check_all! {
-        AddOffsetsToTxnRequest AddOffsetsToTxnResponse AddPartitionsToTxnRequest AddPartitionsToTxnResponse
-        AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse AlterPartitionRequest
-        AlterPartitionResponse ApiVersionsRequest ApiVersionsResponse ConsumerGroupDescribeRequest
+        AddOffsetsToTxnRequest AddOffsetsToTxnResponse AddPartitionsToTxnRequest
+        AddPartitionsToTxnResponse AlterPartitionReassignmentsRequest
+        AlterPartitionReassignmentsResponse AlterPartitionRequest AlterPartitionResponse
+        ApiVersionsRequest ApiVersionsResponse ConsumerGroupDescribeRequest
         ConsumerGroupDescribeResponse ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse
-        ConsumerProtocolAssignment ConsumerProtocolSubscription CreatePartitionsRequest CreatePartitionsResponse
-        CreateTopicsRequest CreateTopicsResponse DeleteGroupsRequest DeleteGroupsResponse DeleteRecordsRequest
-        DeleteRecordsResponse DeleteTopicsRequest DeleteTopicsResponse DescribeClusterRequest
-        DescribeClusterResponse DescribeConfigsRequest DescribeConfigsResponse DescribeGroupsRequest
-        DescribeGroupsResponse DescribeLogDirsRequest DescribeLogDirsResponse DescribeProducersRequest
-        DescribeProducersResponse DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse
-        ElectLeadersRequest ElectLeadersResponse EndTxnRequest EndTxnResponse FetchRequest FetchResponse
+        ConsumerProtocolAssignment ConsumerProtocolSubscription CreatePartitionsRequest
+        CreatePartitionsResponse CreateTopicsRequest CreateTopicsResponse DeleteGroupsRequest
+        DeleteGroupsResponse DeleteRecordsRequest DeleteRecordsResponse DeleteTopicsRequest
+        DeleteTopicsResponse DescribeClusterRequest DescribeClusterResponse DescribeConfigsRequest
+        DescribeConfigsResponse DescribeGroupsRequest DescribeGroupsResponse DescribeLogDirsRequest
+        DescribeLogDirsResponse DescribeProducersRequest DescribeProducersResponse
+        DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse ElectLeadersRequest
+        ElectLeadersResponse EndTxnRequest EndTxnResponse FetchRequest FetchResponse
         FindCoordinatorRequest FindCoordinatorResponse HeartbeatRequest HeartbeatResponse
         IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse InitProducerIdRequest
-        InitProducerIdResponse JoinGroupRequest JoinGroupResponse LeaveGroupRequest LeaveGroupResponse
-        ListGroupsRequest ListGroupsResponse ListOffsetsRequest ListOffsetsResponse
-        ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse MetadataRequest MetadataResponse
-        OffsetCommitRequest OffsetCommitResponse OffsetFetchRequest OffsetFetchResponse
-        OffsetForLeaderEpochRequest OffsetForLeaderEpochResponse ProduceRequest ProduceResponse RequestHeader
-        ResponseHeader SaslAuthenticateRequest SaslAuthenticateResponse SaslHandshakeRequest
-        SaslHandshakeResponse SyncGroupRequest SyncGroupResponse TxnOffsetCommitRequest TxnOffsetCommitResponse
-        WriteTxnMarkersRequest WriteTxnMarkersResponse
+        InitProducerIdResponse JoinGroupRequest JoinGroupResponse LeaveGroupRequest
+        LeaveGroupResponse ListGroupsRequest ListGroupsResponse ListOffsetsRequest
+        ListOffsetsResponse ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse
+        MetadataRequest MetadataResponse OffsetCommitRequest OffsetCommitResponse OffsetFetchRequest
+        OffsetFetchResponse OffsetForLeaderEpochRequest OffsetForLeaderEpochResponse ProduceRequest
+        ProduceResponse RequestHeader ResponseHeader SaslAuthenticateRequest
+        SaslAuthenticateResponse SaslHandshakeRequest SaslHandshakeResponse SyncGroupRequest
+        SyncGroupResponse TxnOffsetCommitRequest TxnOffsetCommitResponse WriteTxnMarkersRequest
+        WriteTxnMarkersResponse
     }
 }

@@ -11,7 +11,10 @@ async fn schema_server_08_bad_requests_get_errors() {
     let (_cluster, rest) = start().await;
     let schema =
         |format: &str, text: &str| json!({ "schemaType": format, "schema": text }).to_string();
-    let itself = json!({ "schema": "\"int\"", "references": [{ "name": "n", "subject": "s", "version": 1 }] });
+    let itself = json!({
+        "schema": "\"int\"",
+        "references": [{ "name": "n", "subject": "s", "version": 1 }],
+    });
     let cases = [
         ("", " ".repeat((4 << 20) + 1), 413),
         ("", format!(r#"{{"metadata": {}"#, "[".repeat(100_000)), 400),
@@ -52,7 +55,10 @@ async fn schema_server_08_endless_comparison_is_undecidable() {
     let link = |n: usize| {
         (n.to_string(), json!({ "items": { "$ref": format!("#/definitions/{}", (n + 1) % 300) } }))
     };
-    let chain = json!({ "$ref": "#/definitions/0", "definitions": (0..300).map(link).collect::<serde_json::Map<_, _>>() });
+    let chain = json!({
+        "$ref": "#/definitions/0",
+        "definitions": (0..300).map(link).collect::<serde_json::Map<_, _>>(),
+    });
     let cases = [
         ("complex", json!({ "allOf": choices }), json!({ "minLength": 0 })),
         ("deep", chain, json!({ "items": { "$ref": "#" }, "minItems": 0 })),

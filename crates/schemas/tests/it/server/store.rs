@@ -103,7 +103,13 @@ async fn schema_server_04_reads_and_writes_confluents_records() {
     let mut value: serde_json::Value = serde_json::from_slice(&last.value.unwrap()).unwrap();
     assert!(value["guid"].take().is_string());
     let expected = json!({
-        "subject": "t", "version": 2, "id": 42, "guid": null, "schemaType": "JSON", "schema": "{}", "deleted": false
+        "subject": "t",
+        "version": 2,
+        "id": 42,
+        "guid": null,
+        "schemaType": "JSON",
+        "schema": "{}",
+        "deleted": false,
     });
     assert_eq!((last.key.unwrap(), value), (key(2).into(), expected));
 }

@@ -1,4 +1,5 @@
-//! [`Proxy`]: faults for single requests and responses of a process. They end when the faults are healed.
+//! [`Proxy`]: faults for single requests and responses of a process. They end when the faults are
+//! healed.
 
 mod errors;
 mod other_cluster;

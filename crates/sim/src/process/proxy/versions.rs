@@ -1,4 +1,5 @@
-//! [`OlderVersions`]: brokers that offer only older versions of some APIs, until they are upgraded at the end of the faults.
+//! [`OlderVersions`]: brokers that offer only older versions of some APIs, until they are upgraded
+//! at the end of the faults.
 
 use std::collections::BTreeMap;
 

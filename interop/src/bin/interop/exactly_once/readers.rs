@@ -1,4 +1,5 @@
-//! [`Readers`]: Java's and Milena's consumers read the output during the whole run. Its values must count up without gaps and repeats.
+//! [`Readers`]: Java's and Milena's consumers read the output during the whole run. Its values must
+//! count up without gaps and repeats.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! [`RunHistory`]: what the programs of a run have reported, and the [`Figures`] that follow from it.
+//! [`RunHistory`]: what the programs of a run have reported, and the [`Figures`] that follow from
+//! it.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! [`Verdict`]: whether our client has done worse in a world than the client that it is compared with.
+//! [`Verdict`]: whether our client has done worse in a world than the client that it is compared
+//! with.
 
 use super::history::Figures;
 use super::world::{Role, World};

@@ -1,4 +1,5 @@
-//! [`GroupHistory`]: checks the output of the members of a group. It knows nothing about clients and brokers.
+//! [`GroupHistory`]: checks the output of the members of a group. It knows nothing about clients
+//! and brokers.
 //!
 //! | line | meaning |
 //! |---|---|
