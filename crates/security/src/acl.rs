@@ -5,7 +5,11 @@ use std::fmt;
 
 /// Defines an enum with Kafka's codes and names. The codes 0 and 1 mean the same in all of them.
 macro_rules! coded_enum {
-    ($(#[$doc:meta])* $type:ident { $($(#[$variant_doc:meta])* $variant:ident = $code:literal $name:literal,)+ }) => {
+    (
+        $(#[$doc:meta])* $type:ident {
+            $($(#[$variant_doc:meta])* $variant:ident = $code:literal $name:literal,)+
+        }
+    ) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
         #[non_exhaustive]
@@ -274,6 +278,7 @@ impl AclFilter {
                 other.matches(acl.pattern.pattern_type) && is_equal(&self.name, &acl.pattern.name)
             }
         };
+
         has_name
             && self.resource_type.matches(acl.pattern.resource_type)
             && is_equal(&self.principal, &acl.principal)

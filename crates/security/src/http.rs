@@ -116,20 +116,20 @@ impl HttpClient {
             Some("http") => (None, 80),
             _ => return Err(invalid()),
         };
+
         let (host, port) = host_and_port(&url, default_port).ok_or_else(invalid)?;
         let query = url.query().map_or(["", ""], |query| ["?", query]);
+        let authority = url.authority().ok_or_else(invalid)?.to_string();
+        let proxy = if is_loopback(host) { None } else { proxy_for(&url)? };
+
         Ok(Self {
-            authority: url.authority().ok_or_else(invalid)?.to_string(),
+            authority,
             host: host.to_owned(),
             port,
             target: Secret::new([url.path(), query[0], query[1]].concat()),
             tls,
             ssl_settings_place: ssl.place,
-            proxy: if is_loopback(host) {
-                None
-            } else {
-                proxy_for(&url)?.map(Box::new).map(HttpProxy::Connect)
-            },
+            proxy: proxy.map(Box::new).map(HttpProxy::Connect),
             connect_timeout,
             read_timeout,
         })
@@ -184,10 +184,12 @@ impl HttpClient {
     ) -> Result<HttpResponse> {
         let request =
             HttpRequest { method, path: "", headers, body, response_bytes_max: MAX_RESPONSE_SIZE };
+
         let run = || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.map_err(|error| self.failure(&error))?.block_on(self.send(request))
         };
+
         let failure = |text: &str| self.failure(&io::Error::other(text));
         let response = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new()
@@ -195,6 +197,7 @@ impl HttpClient {
                 .map_err(|error| self.failure(&error))?;
             thread.join().map_err(|_| failure("its thread has panicked"))?
         })?;
+
         if !response.is_complete {
             return Err(failure(&format!("the response has more than {MAX_RESPONSE_SIZE} bytes")));
         }
@@ -208,6 +211,7 @@ impl HttpClient {
     pub async fn send(&self, request: HttpRequest<'_>) -> Result<HttpResponse> {
         let base = self.target.expose();
         let base = if request.path.is_empty() { base } else { base.trim_end_matches('/') };
+
         let mut builder = Request::builder()
             .method(request.method)
             .uri(Secret::new([base, request.path].concat()).expose())
@@ -215,6 +219,7 @@ impl HttpClient {
             .header(header::ACCEPT, "application/json")
             .header(header::USER_AGENT, "milena")
             .header(header::CONNECTION, "close");
+
         for (name, value) in request.headers {
             let Ok(value) = HeaderValue::from_maybe_shared(Bytes::from_owner(value.clone())) else {
                 bail!("the credentials have a control character");
@@ -224,6 +229,7 @@ impl HttpClient {
         if !request.body.is_empty() {
             builder = builder.header(header::CONTENT_LENGTH, request.body.len());
         }
+
         let body = Full::new(Bytes::from_owner(SecretBytes::new(request.body.to_vec())));
         let built = builder.body(body).map_err(|error| self.failure(&error))?;
         self.transfer(built, request.response_bytes_max)
@@ -257,10 +263,12 @@ impl HttpClient {
                     Box::new(socks::connect(socket, &self.host, self.port).await?)
                 }
             };
+
             if let Some(config) = &self.tls {
                 let connector = TlsConnector::from(Arc::clone(config));
                 stream = Box::new(connector.connect(tls::server_name(&self.host)?, stream).await?);
             }
+
             read_body(exchange(stream, request).await?, response_bytes_max).await
         };
         timeout(self.read_timeout, response).await.map_err(|_| "timed out")?
@@ -273,6 +281,7 @@ impl HttpClient {
             Some(HttpProxy::Connect(proxy)) => host_and_port(proxy.uri(), 80),
             Some(HttpProxy::Socks5(host, port)) => Some((host.as_str(), *port)),
         };
+
         let mut last_error = io::Error::other("the host has no address");
         for address in lookup_host(proxy.unwrap_or((&self.host, self.port))).await? {
             match timeout(self.connect_timeout, TcpStream::connect(address)).await {
@@ -298,6 +307,7 @@ impl HttpClient {
         if let Some(credentials) = proxy.basic_auth() {
             request = request.header(header::PROXY_AUTHORIZATION, credentials);
         }
+
         let response = exchange(stream, request.body(Full::default())?).await?;
         if !response.status().is_success() {
             return Err(format!(
@@ -306,6 +316,7 @@ impl HttpClient {
             )
             .into());
         }
+
         Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await?)))
     }
 }
@@ -332,13 +343,16 @@ fn proxy_for(url: &Uri) -> Result<Option<Intercept>> {
     let variable = |name: &str| value(name).or_else(|| value(&name.to_lowercase()));
     let Some(address) = variable("HTTPS_PROXY") else { return Ok(None) };
     let exceptions = variable("NO_PROXY").unwrap_or_default();
+
     let through =
         |proxy: &str| Matcher::builder().https(proxy).no(&exceptions).build().intercept(url);
+
     // The matcher ignores an address that it cannot read. So it is given a valid placeholder to
     // find out whether the URL needs a proxy.
     if through("http://localhost").is_none() {
         return Ok(None);
     }
+
     match through(&address) {
         Some(proxy)
             if proxy.uri().scheme_str() == Some("http")
@@ -369,6 +383,7 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
         .iter()
         .any(|name| response.headers().contains_key(name));
     let is_end = |error: &io::Error| !has_length && error.kind() == io::ErrorKind::UnexpectedEof;
+
     // Collect the parts separately, because a growing buffer would leave copies of a token in freed
     // memory.
     let mut parts = Vec::new();
@@ -379,23 +394,26 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
             Err(error) if causes(&error).filter_map(<dyn Error>::downcast_ref).any(is_end) => break,
             frame => frame?.into_data().unwrap_or_default(),
         };
+
         size += data.len();
         if size > bytes_max {
             break;
         }
         parts.push(SecretBytes::new(data.to_vec()));
     }
+
     let body = SecretBytes::new(Vec::from_iter(parts.iter().map(AsRef::<[u8]>::as_ref)).concat());
     Ok(HttpResponse { status: response.status().as_u16(), body, is_complete: size <= bytes_max })
 }
 
 /// An error of TLS is final. All others are retriable.
 fn explain(error: &(dyn Error + 'static)) -> SecurityError {
-    causes(error).find_map(|cause| tls::explain(cause.downcast_ref()?)).unwrap_or_else(|| {
-        SecurityError::retriable(
-            causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": "),
-        )
-    })
+    if let Some(tls_error) = causes(error).find_map(|cause| tls::explain(cause.downcast_ref()?)) {
+        return tls_error;
+    }
+
+    let texts: Vec<_> = causes(error).map(ToString::to_string).collect();
+    SecurityError::retriable(texts.join(": "))
 }
 
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {

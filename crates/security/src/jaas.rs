@@ -29,6 +29,7 @@ impl LoginModule {
     pub fn parse(text: &str) -> Result<Self> {
         let mut scanner = Scanner { rest: text, position: 1, source: "sasl.jaas.config" };
         let module = Self::read(&mut scanner)?;
+
         scanner.skip_comments()?;
         if !scanner.rest.is_empty() {
             return Err(scanner.expected("only one login module, but the text continues"));
@@ -41,6 +42,7 @@ impl LoginModule {
         let name = class.rsplit('.').next().unwrap_or(class).to_owned();
         let is_flag = |word: &str| FLAGS.iter().any(|flag| flag.eq_ignore_ascii_case(word));
         scanner.read_word("`required` after the class", is_flag)?;
+
         let mut module = Self { name, options: BTreeMap::new(), positions: BTreeMap::new() };
         while !scanner.skip_char(';')? {
             let position = scanner.position;
@@ -51,6 +53,7 @@ impl LoginModule {
             module.positions.insert(key.clone(), position);
             module.options.insert(key, scanner.read_value("a value")?);
         }
+
         Ok(module)
     }
 
@@ -93,6 +96,7 @@ pub fn parse_file(text: &str) -> Result<Vec<FileModule>> {
         if scanner.rest.is_empty() {
             return Ok(modules);
         }
+
         let entry = scanner.read_entry_name()?;
         while !scanner.skip_char('}')? {
             let start = scanner.rest;
@@ -100,6 +104,7 @@ pub fn parse_file(text: &str) -> Result<Vec<FileModule>> {
             let text = start[..start.len() - scanner.rest.len()].into();
             modules.push(FileModule { entry: entry.to_owned(), name, text });
         }
+
         if !scanner.skip_char(';')? {
             return Err(scanner.expected("`;` after `}`"));
         }
@@ -181,6 +186,7 @@ impl<'a> Scanner<'a> {
         let Some((_, quote @ ('"' | '\''))) = chars.next() else {
             return self.read_word(what, |_| true).map(Secret::from);
         };
+
         let mut is_escaped = false;
         let end = chars.find(|&(_, c)| {
             let is_end = c == quote && !is_escaped;
@@ -205,6 +211,7 @@ fn unescape(text: &str) -> Secret {
             Some('r') => '\r',
             Some('t') => '\t',
             Some('v') => '\x0b',
+            // An octal escape has three digits only if its value fits into a byte (`\377`).
             Some(first @ '0'..='7') => {
                 let more = std::iter::from_fn(|| chars.next_if(|c| c.is_digit(8)));
                 let digits =

@@ -10,7 +10,8 @@ use crate::secret::Secret;
 /// Returns the claims of a token, without a check of its signature. Returns `None` if the token is
 /// not a JWT.
 pub fn unverified_claims(token: &Secret) -> Option<Value> {
-    let (_, claims) = token.expose().rsplit_once('.')?.0.split_once('.')?;
+    let (signed_part, _signature) = token.expose().rsplit_once('.')?;
+    let (_header, claims) = signed_part.split_once('.')?;
     serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims.trim_end_matches('=')).ok()?).ok()
 }
 
@@ -26,6 +27,7 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
         }
         _ => bail!("cannot sign the JWT: use the algorithm RS256 or ES256"),
     };
+
     let input =
         [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
     let mut signature =
@@ -34,6 +36,7 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
         signature = signature.as_deref().and_then(fixed_size_signature);
     }
     let Some(signature) = signature else { bail!("cannot sign the JWT: {needed}") };
+
     let signature = Secret::new(BASE64_URL_SAFE_NO_PAD.encode(Secret::new(signature)));
     Ok(Secret::new([&input, ".", signature.expose()].concat()))
 }

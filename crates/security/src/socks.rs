@@ -45,5 +45,6 @@ pub async fn connect(socket: TcpStream, host: &str, port: u16) -> io::Result<Tcp
             format!("it cannot connect to `{host}`, port {port}: {error}"),
         ),
     };
+
     Err(io::Error::new(kind, reason))
 }

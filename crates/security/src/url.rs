@@ -9,12 +9,8 @@ use crate::secret::Secret;
 /// Returns the path of a `file:` URL, or `None` for other URLs.
 pub fn file_of(url: &str) -> Option<PathBuf> {
     let path = url.trim().strip_prefix("file:")?;
-    Some(
-        percent_decode_str(path.strip_prefix("//").unwrap_or(path))
-            .decode_utf8_lossy()
-            .as_ref()
-            .into(),
-    )
+    let path = path.strip_prefix("//").unwrap_or(path);
+    Some(percent_decode_str(path).decode_utf8_lossy().as_ref().into())
 }
 
 /// Escapes all but the unreserved characters of RFC 3986.

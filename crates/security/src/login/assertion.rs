@@ -47,11 +47,11 @@ impl Assertion {
     /// # Errors
     /// A file cannot be read or is invalid.
     pub fn create(&self) -> Result<Secret> {
-        match self {
+        let assertion = match self {
             Self::File(path) => read_token(path),
             Self::Signed(signer) => signer.sign(),
-        }
-        .map_err(|error| {
+        };
+        assertion.map_err(|error| {
             error.context("cannot create the assertion (sasl.oauthbearer.assertion.*)")
         })
     }
@@ -61,12 +61,14 @@ impl AssertionSigner {
     fn sign(&self) -> Result<Secret> {
         let key = Pem::parse(SecretBytes::read(&self.key_file)?.expose())?
             .private_key(self.passphrase.as_ref())?;
+
         let [mut header, mut claims] = self.read_template()?;
         header["alg"] = self.algorithm.as_str().into();
         header["typ"] = "JWT".into();
         for (name, value) in &self.claims {
             claims[name] = value.as_str().into();
         }
+
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         for (name, time) in [
             ("iat", now),
@@ -78,6 +80,7 @@ impl AssertionSigner {
         if self.has_id {
             claims["jti"] = random_text().into();
         }
+
         jwt::sign(&header, &claims, &*signing_key(key)?)
     }
 
@@ -85,6 +88,7 @@ impl AssertionSigner {
     fn read_template(&self) -> Result<[Value; 2]> {
         let empty = || Value::Object(Map::new());
         let Some(path) = &self.template_file else { return Ok([empty(), empty()]) };
+
         let template: Value =
             serde_json::from_slice(SecretBytes::read(path)?.expose()).unwrap_or_default();
         let parts =

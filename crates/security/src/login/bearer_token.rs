@@ -25,11 +25,13 @@ impl BearerToken {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let iat = now.as_secs();
         let exp = now.saturating_add(lifetime).as_secs();
+
         let escape = |c| match c {
             '\0'..' ' | '"' | '\\' => format!("\\u{:04x}", u32::from(c)),
             _ => c.to_string(),
         };
         let sub: String = user.chars().map(escape).collect();
+
         let expires_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(exp));
         Self {
             value: unsecured_jwt(&format!(r#"{{"exp":{exp},"iat":{iat},"sub":"{sub}"}}"#)),

@@ -33,8 +33,15 @@ pub struct KerberosLogin {
     pub keytab: Option<std::path::PathBuf>,
     /// A ticket cache to use instead of the default one.
     pub ticket_cache: Option<String>,
-    /// The ticket of each host, and when to replace it.
-    tickets: BTreeMap<String, (Credentials, i64)>,
+    /// The ticket of each host.
+    tickets: BTreeMap<String, CachedTicket>,
+}
+
+#[derive(Clone)]
+struct CachedTicket {
+    ticket: Credentials,
+    /// When to replace the ticket, in seconds since 1970.
+    renew_at: i64,
 }
 
 impl KerberosLogin {
@@ -51,12 +58,13 @@ impl KerberosLogin {
     pub fn start(&mut self, host: &str) -> Result<(GssapiClient, SecretBytes)> {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
-        self.tickets.retain(|_, (ticket, _)| now < ticket.endtime);
-        if self.tickets.get(&host).is_none_or(|(_, renew_at)| now >= *renew_at) {
+
+        self.tickets.retain(|_, cached| now < cached.ticket.endtime);
+        if self.tickets.get(&host).is_none_or(|cached| now >= cached.renew_at) {
             match self.request_ticket(&host, now) {
                 Ok(ticket) => {
                     let renew_at = now + (ticket.endtime - now) / 5 * 4;
-                    self.tickets.insert(host.clone(), (ticket, renew_at));
+                    self.tickets.insert(host.clone(), CachedTicket { ticket, renew_at });
                 }
                 // The old ticket is still valid.
                 Err(_) if self.tickets.contains_key(&host) => {}
@@ -66,8 +74,11 @@ impl KerberosLogin {
                 }
             }
         }
-        let (context, token) =
-            InitiatorContext::new(&self.tickets[&host].0, GSS_C_MUTUAL_FLAG | GSS_C_INTEG_FLAG)?;
+
+        let (context, token) = InitiatorContext::new(
+            &self.tickets[&host].ticket,
+            GSS_C_MUTUAL_FLAG | GSS_C_INTEG_FLAG,
+        )?;
         Ok((GssapiClient(context), token.into()))
     }
 
@@ -79,6 +90,7 @@ impl KerberosLogin {
             Some(realm) if !name.contains('@') => Principal::parse_in_realm(name, realm),
             _ => Principal::parse(name),
         };
+
         let tgt = match (&self.keytab, self.principal.as_deref().map(parse).transpose()?) {
             (Some(path), Some(client)) => {
                 let keytab =
@@ -88,6 +100,7 @@ impl KerberosLogin {
             (Some(_), None) => bail!("a keytab needs a principal"),
             (None, client) => self.cached_tgt(&conf, client.as_ref(), now)?,
         };
+
         let realm = conf.host_realm(host).unwrap_or(&tgt.client.realm);
         Ok(kdc_of(&tgt.client)?.service_ticket(
             &tgt,
@@ -101,13 +114,14 @@ impl KerberosLogin {
         client: Option<&Principal>,
         now: i64,
     ) -> Result<Credentials> {
-        let name = self
-            .ticket_cache
-            .as_ref()
-            .map_or_else(|| CacheName::default(conf), |name| CacheName::parse_with(name, conf));
+        let name = match &self.ticket_cache {
+            Some(name) => CacheName::parse_with(name, conf),
+            None => CacheName::default(conf),
+        };
         let cache = name
             .and_then(|name| name.read())
             .map_err(|error| failure(error).context("cannot read the ticket cache"))?;
+
         let is_own =
             client.is_none_or(|client| krb5::ccache::same_principal(client, &cache.principal));
         let tgt = cache.tgt(now).filter(|_| is_own);
@@ -150,6 +164,7 @@ impl GssapiClient {
             [layers, _, _, _] if layers & NO_SECURITY_LAYER != 0 => {}
             _ => bail!("the broker requires a GSSAPI security layer: only `auth` is supported"),
         }
+
         Ok(tokens
             .emit_wrap_unsealed(self.0.send_seq(), &[NO_SECURITY_LAYER, 0, 0, 0], 0)
             .map_err(failure)?

@@ -36,12 +36,14 @@ impl AwsKeys {
         let Ok(time) = DateTime::from_system_time(now) else {
             bail!("the system's clock has no valid date")
         };
+
         let time = time.to_string().replace(['-', ':'], "");
         let scope_parts = [&time[.."YYYYMMDD".len()], region, "kafka-cluster", "aws4_request"];
         let scope = scope_parts.join("/");
         let host = format!("kafka.{region}.amazonaws.com");
         let credential = format!("{}/{scope}", self.access_key_id);
         let lifetime = LIFETIME.as_secs().to_string();
+
         // The signature requires this alphabetical order.
         let mut query = vec![
             ("Action", "kafka-cluster:Connect"),
@@ -50,11 +52,9 @@ impl AwsKeys {
             ("X-Amz-Date", &time),
             ("X-Amz-Expires", &lifetime),
         ];
-        query.extend(
-            self.session_token
-                .as_ref()
-                .map(|token| ("X-Amz-Security-Token", token.expose().as_str())),
-        );
+        if let Some(token) = &self.session_token {
+            query.push(("X-Amz-Security-Token", token.expose().as_str()));
+        }
         query.push(("X-Amz-SignedHeaders", "host"));
 
         let no_body = hex(&Sha256.digest(b""));
@@ -71,6 +71,7 @@ impl AwsKeys {
         );
         let signed =
             [ALGORITHM, &time, &scope, hex(&Sha256.digest(request.as_ref())).expose()].join("\n");
+
         let key = SecretBytes::new([b"AWS4", self.secret_access_key.as_ref()].concat());
         let key =
             scope_parts.iter().fold(key, |key, part| Sha256.hmac(key.expose(), part.as_bytes()));
@@ -86,7 +87,8 @@ impl AwsKeys {
 /// Returns the region in the host name of an MSK broker, such as
 /// `b-1.name.c2.kafka.eu-west-1.amazonaws.com`.
 pub fn region_of_broker(host: &str) -> Option<&str> {
-    let (rest, region) = host.split_once(".amazonaws.com")?.0.rsplit_once('.')?;
+    let (before_domain, _) = host.split_once(".amazonaws.com")?;
+    let (rest, region) = before_domain.rsplit_once('.')?;
     (rest.ends_with(".kafka") || rest.ends_with(".kafka-serverless")).then_some(region)
 }
 
@@ -112,10 +114,13 @@ mod tests {
         let token = keys.msk_token("eu-west-1", now).unwrap();
         assert_eq!(
             String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(token.value).unwrap()).unwrap(),
-            "https://kafka.eu-west-1.amazonaws.com/?Action=kafka-cluster%3AConnect&X-Amz-Algorithm=AWS4-HMAC-SHA256\
-             &X-Amz-Credential=AKID%2F20231114%2Feu-west-1%2Fkafka-cluster%2Faws4_request&X-Amz-Date=20231114T221320Z\
+            "https://kafka.eu-west-1.amazonaws.com/?Action=kafka-cluster%3AConnect\
+             &X-Amz-Algorithm=AWS4-HMAC-SHA256\
+             &X-Amz-Credential=AKID%2F20231114%2Feu-west-1%2Fkafka-cluster%2Faws4_request\
+             &X-Amz-Date=20231114T221320Z\
              &X-Amz-Expires=900&X-Amz-Security-Token=session%2Btoken%3D&X-Amz-SignedHeaders=host\
-             &X-Amz-Signature=4f6996c77dac5d84faf54d844a8e34e7a389ccac507f2e3c9f1ec2a975fb3a44&User-Agent=milena"
+             &X-Amz-Signature=4f6996c77dac5d84faf54d844a8e34e7a389ccac507f2e3c9f1ec2a975fb3a44\
+             &User-Agent=milena"
         );
         assert_eq!(token.expires_at, now + LIFETIME);
         keys.expires_at = Some(now + LIFETIME / 2);

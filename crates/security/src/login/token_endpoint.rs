@@ -31,15 +31,13 @@ impl BearerToken {
             let seconds = seconds.as_f64().or_else(|| seconds.as_str()?.parse().ok())?;
             start.checked_add(Duration::try_from_secs_f64(seconds).ok()?)
         };
+
         let now = SystemTime::now();
         let claimed = jwt::unverified_claims(&value)
             .and_then(|claims| after(SystemTime::UNIX_EPOCH, &claims["exp"]));
-        Self {
-            value,
-            expires_at: claimed
-                .or_else(|| after(now, expires_in))
-                .unwrap_or(now + DEFAULT_LIFETIME),
-        }
+        let expires_at =
+            claimed.or_else(|| after(now, expires_in)).unwrap_or(now + DEFAULT_LIFETIME);
+        Self { value, expires_at }
     }
 }
 
@@ -85,6 +83,7 @@ impl TokenEndpoint {
                 assertion.create()?
             }
         };
+
         let mut form = vec![("grant_type", "client_credentials")];
         let mut authorization = None;
         match &self.grant {
@@ -107,7 +106,10 @@ impl TokenEndpoint {
             }
         }
         form.extend(self.scope.as_deref().map(|scope| ("scope", scope)));
+
         let response = self.http.post_form(&form, authorization.as_ref())?;
+
+        // The endpoint may quote the credentials in an error, either plain or as they were sent.
         let encoded =
             authorization.as_ref().and_then(|value| value.expose().strip_prefix("Basic "));
         let secrets: Vec<_> = encoded.into_iter().chain([secret.expose().as_str()]).collect();
@@ -131,6 +133,7 @@ fn token_in(
     secrets: &[&str],
 ) -> Result<BearerToken> {
     let mut json: Value = serde_json::from_slice(body.expose()).unwrap_or_default();
+    // The refresh token is not used, but as a `Secret` it is zeroed when it is dropped.
     let [access_token, id_token, _refresh_token, error, description] =
         ["access_token", "id_token", "refresh_token", "error", "error_description"].map(|name| {
             match json.get_mut(name)?.take() {
@@ -138,6 +141,7 @@ fn token_in(
                 _ => None,
             }
         });
+
     if !matches!(status, 200 | 201) {
         let details = [error, description].into_iter().flatten();
         let hide =
@@ -145,6 +149,7 @@ fn token_in(
         let details =
             details.map(|text| format!(": {:.300}", secrets.iter().fold(text, hide).expose()));
         let text = format!("HTTP {status}{}", details.collect::<String>());
+
         let is_final = matches!(status, 400..=407 | 409..=415 | 501 | 505);
         return Err(if is_final {
             SecurityError::new(text)
@@ -152,6 +157,7 @@ fn token_in(
             SecurityError::retriable(text)
         });
     }
+
     let Some(token) = access_token.or(id_token) else {
         bail!("the response is not JSON with an `access_token`")
     };

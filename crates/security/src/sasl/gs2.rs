@@ -14,5 +14,8 @@ pub(super) fn escape(name: &str) -> String {
 
 pub(super) fn unescape(escaped: &str) -> Option<String> {
     let name = escaped.replace("=2C", ",").replace("=3D", "=");
-    (!name.is_empty() && !name.contains('\0') && escape(&name) == escaped).then_some(name)
+
+    // Escaping the name again reveals a `=` that does not begin a valid escape.
+    let is_valid = !name.is_empty() && !name.contains('\0') && escape(&name) == escaped;
+    is_valid.then_some(name)
 }

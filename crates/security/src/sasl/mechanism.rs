@@ -46,16 +46,17 @@ impl FromStr for Mechanism {
     type Err = SecurityError;
 
     fn from_str(name: &str) -> Result<Self> {
-        [
+        let all = [
             Self::Plain,
             Self::Scram(Hash::Sha256),
             Self::Scram(Hash::Sha512),
             Self::OAuthBearer,
             Self::Gssapi,
-        ]
-        .into_iter()
-        .find(|mechanism| mechanism.name().eq_ignore_ascii_case(name.trim()))
-        .ok_or_else(|| {
+        ];
+
+        let found =
+            all.into_iter().find(|mechanism| mechanism.name().eq_ignore_ascii_case(name.trim()));
+        found.ok_or_else(|| {
             SecurityError::new(
                 "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI",
             )

@@ -33,18 +33,21 @@ impl InitialResponse {
             let pairs = rest.strip_prefix('\x01')?.strip_suffix("\x01\x01")?.split('\x01');
             let mut pairs: BTreeMap<_, _> =
                 pairs.map(|pair| pair.split_once('=')).collect::<Option<_>>()?;
+
             let (scheme, token) = pairs.remove("auth")?.split_once(' ')?;
+            if !scheme.eq_ignore_ascii_case("bearer") {
+                return None;
+            }
+
             let extensions =
                 pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-            scheme.eq_ignore_ascii_case("bearer").then(|| Self {
-                authzid,
-                token: token.trim_start().into(),
-                extensions,
-            })
+            Some(Self { authzid, token: token.trim_start().into(), extensions })
         };
+
         let response =
             parse().ok_or_else(|| SecurityError::new("invalid first message of OAUTHBEARER"))?;
-        response.validate().map(|()| response)
+        response.validate()?;
+        Ok(response)
     }
 
     /// Checks that the token and the extensions can be sent.
@@ -90,5 +93,6 @@ pub fn validate_extensions(extensions: &BTreeMap<String, String>) -> Result<()> 
 /// Returns the status in the JSON error of a server, such as `invalid_token`. It is only for an
 /// error text, so the JSON is not parsed.
 pub fn error_status(challenge: &[u8]) -> Option<&str> {
-    str::from_utf8(challenge).ok()?.split_once(r#""status""#)?.1.split('"').nth(1)
+    let (_, after_key) = str::from_utf8(challenge).ok()?.split_once(r#""status""#)?;
+    after_key.split('"').nth(1)
 }

@@ -20,7 +20,10 @@ impl PlainMessage {
     /// # Errors
     /// The message has another form, or the user or the password is empty.
     pub fn parse(message: &[u8]) -> Result<Self> {
-        match str::from_utf8(message).unwrap_or_default().splitn(4, '\0').collect::<Vec<_>>()[..] {
+        let text = str::from_utf8(message).unwrap_or_default();
+        let fields: Vec<_> = text.splitn(4, '\0').collect();
+
+        match fields[..] {
             [authzid, user, password] if !user.is_empty() && !password.is_empty() => Ok(Self {
                 authzid: authzid.to_owned(),
                 user: user.to_owned(),

@@ -33,8 +33,10 @@ pub fn random_salt() -> Vec<u8> {
 /// its user exists.
 pub fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
     number[0] &= 0b11;
+
     let mut salt = Vec::new();
     while number != [0; 17] {
+        // Divide the big-endian number by 36. The remainder is its lowest digit.
         let mut rest = 0;
         for byte in &mut number {
             let part = rest << 8 | usize::from(*byte);
@@ -194,8 +196,8 @@ fn parse<T>(name: &str, message: &[u8], read: impl FnOnce(&str) -> Option<T>) ->
 
 fn nonce(field: &str) -> Option<String> {
     let nonce = field.strip_prefix("r=")?;
-    (!nonce.is_empty() && nonce.bytes().all(|byte| byte.is_ascii_graphic()))
-        .then(|| nonce.to_owned())
+    let is_valid = !nonce.is_empty() && nonce.bytes().all(|byte| byte.is_ascii_graphic());
+    is_valid.then(|| nonce.to_owned())
 }
 
 fn decode(field: &str, prefix: &str) -> Option<Vec<u8>> {
@@ -229,6 +231,7 @@ impl ScramClient {
     /// The message is invalid or unsafe.
     pub fn handle_server_first(self, message: &[u8]) -> Result<ScramChallenge> {
         let ServerFirst { nonce, salt, iterations } = ServerFirst::parse(message)?;
+
         if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
             bail!("the broker's SCRAM nonce does not extend the client's nonce");
         }
@@ -241,6 +244,7 @@ impl ScramClient {
                 "the broker asks for {iterations} SCRAM iterations: only {min} to {max} are safe"
             );
         }
+
         // `biws` is the header `n,,` in Base64.
         let without_proof = format!("c=biws,r={nonce}");
         let auth_message =
@@ -281,6 +285,7 @@ impl ScramChallenge {
         if let Some(error) = field.strip_prefix("e=") {
             bail!("the broker reports the SCRAM error `{error:.100}`");
         }
+
         let expected = self.hash.hmac(keys.server_key.expose(), &self.auth_message);
         if decode(&field, "v=").map(SecretBytes::new) != Some(expected) {
             bail!(

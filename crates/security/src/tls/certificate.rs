@@ -1,4 +1,5 @@
-//! [`CertificateFields`]: the few fields of an X.509 certificate (RFC 5280) that rustls does not show.
+//! [`CertificateFields`]: the few fields of an X.509 certificate (RFC 5280) that rustls does not
+//! show.
 //!
 //! rustls checks chains and signatures, and `x509-parser` decodes. Like Java, that crate accepts
 //! what real CAs issue against the standard's advice, such as negative or long serial numbers, and
@@ -69,6 +70,7 @@ impl<'a> CertificateFields<'a> {
         // need are decoded, when we need them.
         let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
         let Ok(([], certificate)) = parser.parse(certificate) else { return None };
+
         let signed_part = certificate.tbs_certificate;
         let content_of = |sequence| AnyRef::from_der(sequence).ok().map(AnyRef::value);
         Some(Self {
@@ -226,13 +228,15 @@ impl<'a> NameAttribute<'a> {
             }
             _ => false,
         };
+
         str::from_utf8(self.value.value()).ok().filter(|_| is_valid)
     }
 
     /// Like [`text`](Self::text), and also for UTF-16.
     fn any_text(&self) -> Option<String> {
-        self.text()
-            .map(str::to_owned)
-            .or_else(|| Some(self.value.decode_as::<BmpString>().ok()?.to_string()))
+        match self.text() {
+            Some(text) => Some(text.to_owned()),
+            None => Some(self.value.decode_as::<BmpString>().ok()?.to_string()),
+        }
     }
 }

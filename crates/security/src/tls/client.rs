@@ -24,6 +24,7 @@ impl SslSettings {
     pub fn client_config(&self) -> Result<Arc<ClientConfig>> {
         let provider = self.provider()?;
         let identity = self.identity()?;
+
         let Self { accepts_any_name, accepts_any_certificate, .. } = *self;
         let truststore = match self.truststore()? {
             Some(certificates) => TrustStore::new(certificates, &provider),
@@ -33,6 +34,7 @@ impl SslSettings {
         if !accepts_any_certificate && !truststore.has_usable_certificate() {
             bail!("all certificates of the trust store are damaged");
         }
+
         let verifier = ServerVerifier { truststore, accepts_any_name, accepts_any_certificate };
         let Ok(builder) =
             ClientConfig::builder_with_provider(provider).with_protocol_versions(&self.versions())
@@ -42,6 +44,7 @@ impl SslSettings {
                  in common"
             );
         };
+
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(Arc::new(match identity {
             Some(key) => builder
@@ -70,6 +73,7 @@ impl ResolvesClientCert for ClientIdentity {
             .iter()
             .filter_map(|der| Some(DistinguishedName(AnyRef::from_der(der).ok()?.value())))
             .collect();
+
         // The subjects count too, because the server's trust store can have the client's own
         // certificate.
         let mut own_names =
@@ -87,6 +91,7 @@ impl ResolvesClientCert for ClientIdentity {
             });
             return None;
         }
+
         Some(Arc::clone(&self.key))
     }
 
@@ -100,6 +105,7 @@ fn system_roots() -> Result<Vec<CertificateDer<'static>>> {
     if !roots.is_empty() {
         return Ok(roots);
     }
+
     let variable = |name| Some(format!("{name}={}", std::env::var_os(name)?.display()));
     let variables: Vec<_> =
         ["SSL_CERT_FILE", "SSL_CERT_DIR"].into_iter().filter_map(variable).collect();
@@ -110,6 +116,7 @@ fn system_roots() -> Result<Vec<CertificateDer<'static>>> {
     } else {
         "the certificate store of the system"
     };
+
     bail!(
         "found no CA certificates in {places}: set ssl.truststore.location, SSL_CERT_FILE or \
          SSL_CERT_DIR, or install the package ca-certificates"

@@ -22,9 +22,11 @@ pub(super) fn decrypt(der: &[u8], password: Option<&Secret>) -> Result<PrivateKe
     if encrypted.encryption_algorithm.pbes2().and_then(|scheme| cost_of(&scheme.kdf)).is_none() {
         bail!("the private key is damaged, or decrypting it would take too long: {CONVERT_KEY}");
     }
+
     let Some(password) = password else {
         bail!("the private key is encrypted, but its password is missing: set ssl.key.password");
     };
+
     match encrypted.decrypt(password) {
         Ok(key) if PrivateKeyInfoRef::try_from(key.as_bytes()).is_ok() => {
             Ok(PrivateKeyDer::Pkcs8(key.as_bytes().to_vec().into()))

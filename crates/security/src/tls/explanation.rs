@@ -164,19 +164,15 @@ impl RefusedChain<'_> {
         let own_dates = self.own.validity();
         refusal(match *error {
             Reason::CertExpired { time, not_after } => {
-                let Some(ca) = self
-                    .ca_with_date(not_after)
-                    .filter(|_| own_dates.is_some_and(|own| time <= own[1]))
-                else {
+                let is_own_unexpired = own_dates.is_some_and(|[_, own_end]| time <= own_end);
+                let Some(ca) = self.ca_with_date(not_after).filter(|_| is_own_unexpired) else {
                     return CertificateError::ExpiredContext { time, not_after };
                 };
                 format!("its CA {ca} expired at {}: renew that CA in the chain", date(not_after))
             }
             Reason::CertNotValidYet { time, not_before } => {
-                let Some(ca) = self
-                    .ca_with_date(not_before)
-                    .filter(|_| own_dates.is_some_and(|own| time >= own[0]))
-                else {
+                let has_own_begun = own_dates.is_some_and(|[own_start, _]| time >= own_start);
+                let Some(ca) = self.ca_with_date(not_before).filter(|_| has_own_begun) else {
                     return CertificateError::NotValidYetContext { time, not_before };
                 };
                 format!("its CA {ca} is not valid before {}: check the clocks", date(not_before))
@@ -262,6 +258,7 @@ impl RefusedChain<'_> {
             .iter()
             .map(|root| (DistinguishedName(&root.subject), &*root.subject_public_key_info));
         let cas = self.intermediates.iter().map(|ca| (ca.subject_name, ca.public_key)).chain(roots);
+
         cas.filter(|(name, _)| self.has_issued(*name)).find_map(|(name, key)| {
             let key = unsupported_key(key, self.algorithms)?;
             Some(format!("its CA {name} has {key}: use a CA whose key is {SUPPORTED_KEYS}"))
@@ -275,6 +272,7 @@ impl RefusedChain<'_> {
             }
             _ => "it".to_owned(),
         };
+
         let oid = oid_at(algorithm, 0).unwrap_or_default();
         if oid == RSA_PSS {
             return format!(
@@ -297,16 +295,21 @@ pub(super) fn explain_handshake_signature(
 ) -> CertificateError {
     let key = CertificateFields::parse(certificate)
         .and_then(|own| unsupported_key(own.public_key, algorithms));
-    key.map_or(CertificateError::BadSignature, |key| {
-        refusal(format!("it has {key}: issue it again for a key that is {SUPPORTED_KEYS}"))
-    })
+    match key {
+        Some(key) => {
+            refusal(format!("it has {key}: issue it again for a key that is {SUPPORTED_KEYS}"))
+        }
+        None => CertificateError::BadSignature,
+    }
 }
 
 /// Describes the content of a SubjectPublicKeyInfo. Returns `None` if the key is supported or
 /// damaged.
 fn unsupported_key(key: &[u8], algorithms: WebPkiSupportedAlgorithms) -> Option<String> {
     let [algorithm, key] = split(key)?[..] else { return None };
-    let (algorithm, oid) = (algorithm.value(), oid_at(algorithm.value(), 0)?);
+    let algorithm = algorithm.value();
+    let oid = oid_at(algorithm, 0)?;
+
     if oid == RSA || oid == RSA_PSS {
         let numbers = sequence(key.decode_as::<BitStringRef<'_>>().ok()?.raw_bytes())?;
         let bits = numbers.first()?.decode_as::<UintRef<'_>>().ok()?.as_bytes().len() * 8;
@@ -314,9 +317,11 @@ fn unsupported_key(key: &[u8], algorithms: WebPkiSupportedAlgorithms) -> Option<
             return Some(format!("an RSA key of {bits} bits, and only 2048 to 8192 are supported"));
         }
     }
+
     if algorithms.all.iter().any(|known| *known.public_key_alg_id() == *algorithm) {
         return None;
     }
+
     Some(if rsa_pss::is_key_algorithm(algorithm) {
         "an RSA-PSS key that is limited to parameters that TLS does not have".to_owned()
     } else if *alg_id::ECDSA_P521 == *algorithm {

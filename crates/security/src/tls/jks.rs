@@ -21,17 +21,24 @@ const CERTIFICATE_ENTRY: usize = 2;
 pub(super) struct Jks {
     /// The trusted certificates, and the first certificate of each key.
     pub(super) trusted: Vec<CertificateDer<'static>>,
-    keys: Vec<(Vec<u8>, Vec<CertificateDer<'static>>)>,
+    keys: Vec<KeyEntry>,
+}
+
+struct KeyEntry {
+    /// The encrypted private key.
+    protected: Vec<u8>,
+    chain: Vec<CertificateDer<'static>>,
 }
 
 impl Jks {
     pub(super) fn parse(bytes: &[u8], password: Option<&Secret>) -> Result<Self> {
         let (content, checksum) = bytes.split_last_chunk::<DIGEST_SIZE>().ok_or_else(damaged)?;
         let store = Reader(content).read_store().ok_or_else(damaged)?;
+
         // The format has this fixed text in its checksum.
-        if password.is_some_and(|password| {
-            digest(password, &[b"Mighty Aphrodite", content]).expose() != checksum
-        }) {
+        if let Some(password) = password
+            && digest(password, &[b"Mighty Aphrodite", content]).expose() != checksum
+        {
             bail!("the password of the JKS store is wrong");
         }
         Ok(store)
@@ -42,20 +49,24 @@ impl Jks {
         self,
         password: Option<&Secret>,
     ) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>)> {
-        let (protected, chain) = only_key(self.keys)?;
+        let KeyEntry { protected, chain } = only_key(self.keys)?;
         let Some(password) = password else {
             bail!("the password is missing: set ssl.keystore.password")
         };
+
         let fields = Vec::<AnyRef<'_>>::from_der(&protected).map_err(|_| damaged())?;
         let data = fields.get(1).ok_or_else(damaged)?.value();
         let (salt, rest) = data.split_first_chunk::<DIGEST_SIZE>().ok_or_else(damaged)?;
         let (encrypted, checksum) = rest.split_last_chunk::<DIGEST_SIZE>().ok_or_else(damaged)?;
+
+        // JKS combines the key with a chain of digests by XOR. The chain starts with the salt.
         let mut key = Vec::with_capacity(encrypted.len());
         let mut pad = SecretBytes::new(salt.to_vec());
         for block in encrypted.chunks(DIGEST_SIZE) {
             pad = digest(password, &[pad.expose()]);
             key.extend(block.iter().zip(pad.expose()).map(|(byte, pad)| byte ^ pad));
         }
+
         if digest(password, &[&key]).expose() != checksum {
             bail!("the password of the private key is wrong: check ssl.key.password");
         }
@@ -85,14 +96,15 @@ impl<'a> Reader<'a> {
             let kind = self.read_number(4)?;
             let _alias = self.read_field(2)?;
             let _created_at = self.0.split_off(..8)?;
+
             match kind {
                 KEY_ENTRY => {
-                    let key = self.read_field(4)?.to_vec();
+                    let protected = self.read_field(4)?.to_vec();
                     let chain: Vec<_> = (0..self.read_number(4)?)
                         .map(|_| self.read_certificate())
                         .collect::<Option<_>>()?;
                     store.trusted.extend(chain.first().cloned());
-                    store.keys.push((key, chain));
+                    store.keys.push(KeyEntry { protected, chain });
                 }
                 CERTIFICATE_ENTRY => store.trusted.push(self.read_certificate()?),
                 _ => return None,
@@ -112,11 +124,7 @@ impl<'a> Reader<'a> {
     }
 
     fn read_number(&mut self, size: usize) -> Option<usize> {
-        Some(
-            self.0
-                .split_off(..size)?
-                .iter()
-                .fold(0, |number, byte| number << 8 | usize::from(*byte)),
-        )
+        let bytes = self.0.split_off(..size)?;
+        Some(bytes.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)))
     }
 }

@@ -39,6 +39,7 @@ pub(super) fn add_algorithms(algorithms: &mut Algorithms) {
             algorithms.all.push(verifier);
         }
     }
+
     // TLS 1.3 uses only the first curve. In TLS 1.2 the scheme names only the hash.
     let curves = [alg_id::ECDSA_P521, alg_id::ECDSA_P384, alg_id::ECDSA_P256];
     let of_scheme = curves

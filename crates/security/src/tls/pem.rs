@@ -42,6 +42,7 @@ impl Pem {
             let (label, rest) = block.split_once("-----").unwrap_or_default();
             let (body, _) =
                 rest.split_once("-----END ").ok_or_else(|| damaged("it has no END line"))?;
+
             let format = match label {
                 "CERTIFICATE" => None,
                 "RSA PRIVATE KEY" => Some(KeyFormat::Pkcs1),
@@ -53,17 +54,20 @@ impl Pem {
             if body.contains("DEK-Info:") {
                 bail!("the private key has OpenSSL's old encryption: {CONVERT_KEY}");
             }
+
             let base64 = Secret::new(body.split_whitespace().collect::<Vec<_>>().concat());
             let mut der = Zeroizing::new(Vec::new());
             BASE64_STANDARD
                 .decode_vec(base64, &mut der)
                 .map_err(|_| damaged("it is not Base64"))?;
             let der = std::mem::take(&mut *der);
+
             match format {
                 Some(format) => pem.keys.push((format, der.into())),
                 None => pem.certificates.push(der.into()),
             }
         }
+
         Ok(pem)
     }
 

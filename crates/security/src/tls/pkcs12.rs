@@ -59,21 +59,33 @@ pub(super) fn identity(
     let Bags { keys, mut certificates } = open(bytes, password)?;
     let key = only_key(keys)?;
     certificates.retain(|bag| !bag.is_trusted || bag.belongs_to(&key));
+
     let mut chain = Vec::new();
     let mut next = certificates.iter().position(|bag| bag.belongs_to(&key));
     while let Some(index) = next {
         let certificate = certificates.remove(index).content;
-        next = CertificateFields::parse(&certificate).filter(|last| !last.is_self_issued).and_then(
-            |last| {
-                certificates.iter().position(|bag| {
-                    CertificateFields::parse(&bag.content)
-                        .is_some_and(|ca| ca.subject_name.0 == last.issuer_name.0)
-                })
-            },
-        );
+        next = position_of_issuer(&certificate, &certificates);
         chain.push(certificate);
     }
+
     Ok((PrivateKeyDer::Pkcs8(key.content.expose().clone().into()), chain))
+}
+
+/// Returns `None` at the end of a chain: the certificate is self-issued or damaged, or the store
+/// lacks its issuer.
+fn position_of_issuer(
+    certificate: &[u8],
+    candidates: &[Bag<CertificateDer<'static>>],
+) -> Option<usize> {
+    let fields = CertificateFields::parse(certificate)?;
+    if fields.is_self_issued {
+        return None;
+    }
+
+    candidates.iter().position(|bag| {
+        CertificateFields::parse(&bag.content)
+            .is_some_and(|ca| ca.subject_name.0 == fields.issuer_name.0)
+    })
 }
 
 #[derive(Default)]
@@ -107,9 +119,11 @@ type ReadResult<T> = std::result::Result<T, Failure>;
 fn open(bytes: &[u8], password: Option<&Secret>) -> Result<Bags> {
     const CONVERT: &str =
         "convert it to PEM with `openssl pkcs12 -in store.p12 -nodes -out store.pem`";
+
     let text = password.map_or("", |password| password.expose());
     let mut utf16 = Vec::with_capacity(2 * text.len() + 2);
     utf16.extend(text.encode_utf16().chain([0]).flat_map(u16::to_be_bytes));
+
     let mut reader =
         StoreReader { password: text, utf16_password: utf16.into(), remaining_cost: MAX_COST };
     let mut result = reader.read_store(bytes);
@@ -119,6 +133,7 @@ fn open(bytes: &[u8], password: Option<&Secret>) -> Result<Bags> {
         reader.utf16_password = Vec::new().into();
         result = reader.read_store(bytes);
     }
+
     match result {
         Ok(bags) => Ok(bags),
         Err(Failure::Damaged) => Err(SecurityError::new("the PKCS#12 store is damaged")),
@@ -152,6 +167,7 @@ impl StoreReader<'_> {
         if let Some(mac) = mac.first() {
             self.verify_mac(*mac, content)?;
         }
+
         let mut bags = Bags::default();
         for part in list(content)? {
             let value = wrapped_value(part)?;
@@ -168,6 +184,7 @@ impl StoreReader<'_> {
                 }
                 other => return Err(Failure::Unsupported(other.to_owned())),
             };
+
             list(content)?.into_iter().try_for_each(|bag| self.read_bag(bag, &mut bags))?;
         }
         Ok(bags)
@@ -177,12 +194,14 @@ impl StoreReader<'_> {
         let [_kind, wrapper, ref optional @ ..] = fields(bag)?[..] else {
             return Err(Failure::Damaged);
         };
+
         let attributes = optional.first().and_then(|set| items(*set, Tag::Set)).unwrap_or_default();
         let attribute = |wanted| {
             attributes.iter().find(|pair| kind_of(**pair).is_ok_and(|kind| kind == wanted))
         };
         let key_id = attribute(LOCAL_KEY_ID).map(|pair| pair.value().to_vec());
         let is_trusted = attribute(TRUSTED_KEY_USAGE).is_some();
+
         let key: SecretBytes = match &*kind_of(bag)? {
             CERTIFICATE_BAG => {
                 let content = wrapped_value(wrapped_value(bag)?)?.value().to_vec().into();
@@ -198,6 +217,7 @@ impl StoreReader<'_> {
             }
             _ => return Ok(()),
         };
+
         PrivateKeyInfoRef::try_from(&key.expose()[..]).map_err(|_| Failure::Damaged)?;
         bags.keys.push(Bag { content: key, key_id, is_trusted });
         Ok(())
@@ -208,6 +228,7 @@ impl StoreReader<'_> {
             return Err(Failure::Damaged);
         };
         let [algorithm, expected] = fields(digest)?[..] else { return Err(Failure::Damaged) };
+
         let verify = match &*kind_of(algorithm)? {
             "1.3.14.3.2.26" => Derivation::verify_mac::<Sha1>,
             "2.16.840.1.101.3.4.2.1" => Derivation::verify_mac::<Sha256>,
@@ -218,6 +239,7 @@ impl StoreReader<'_> {
             "2.16.840.1.101.3.4.2.6" => Derivation::verify_mac::<Sha512_256>,
             other => return Err(Failure::Unsupported(other.to_owned())),
         };
+
         verify(&self.derivation(salt, iterations.first().copied())?, content, expected.value())
     }
 
@@ -238,6 +260,7 @@ impl StoreReader<'_> {
             SHA1_AND_RC2_40 => Derivation::decrypt::<rc2::Rc2, 5>,
             other => return Err(Failure::Unsupported(other.to_owned())),
         };
+
         let [salt, iterations] = fields(parameters)?[..] else { return Err(Failure::Damaged) };
         decrypt(&self.derivation(salt, Some(iterations))?, data)
     }

@@ -74,10 +74,12 @@ fn extend(mut provider: CryptoProvider) -> CryptoProvider {
 pub fn signing_key(key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>> {
     let key = Zeroizing::new(key);
     let keys = provider()?.key_provider;
+
     let loaded =
         rsa_pss::load_key(&key, keys).or_else(|| keys.load_private_key(key.clone_key()).ok());
     #[cfg(feature = "p521")]
     let loaded = loaded.or_else(|| super::p521::load_key(&key));
+
     loaded.ok_or_else(|| {
         SecurityError::new(format!(
             "the private key is damaged or not supported: use {SUPPORTED_KEYS}"
@@ -108,13 +110,15 @@ pub fn new_p256_key() -> Result<SecretBytes> {
 #[cfg(not(feature = "ring"))]
 pub fn new_p256_key() -> Result<SecretBytes> {
     /// The version of PKCS#8, and the algorithm: id-ecPublicKey with prime256v1 (RFC 5915).
-    const ALGORITHM: &[u8] =
-        b"\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
+    const ALGORITHM: &[u8] = b"\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
+          \x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
+
     // The providers of rustls cannot generate keys. But a private key is only a random number, and
     // they compute its public key.
     let mut number = Zeroizing::new(crate::hash::random_bytes::<32>());
     // The key must be less than the order of the curve, which starts with 0xffffffff.
     number[0] = number[0].min(0xfe);
+
     let private =
         [b"\x30\x41", ALGORITHM, b"\x04\x27\x30\x25\x02\x01\x01\x04\x20", &*number].concat();
     let public_key = signing_key(PrivateKeyDer::Pkcs8(private.into()))?
@@ -123,6 +127,7 @@ pub fn new_p256_key() -> Result<SecretBytes> {
         .ok_or_else(|| {
             SecurityError::new("cannot create a key: the provider returns no public key")
         })?;
+
     let both = [
         b"\x30\x81\x87",
         ALGORITHM,

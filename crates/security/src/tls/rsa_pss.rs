@@ -102,11 +102,13 @@ pub(super) fn load_key(
     let [_version, algorithm, numbers, ..] = sequence(key.secret_pkcs8_der())?[..] else {
         return None;
     };
+
     let is_allowed = |scheme: &PssScheme| [&*ANY_HASH, &*scheme.id].contains(&algorithm.value());
     let schemes: Vec<_> = SCHEMES.into_iter().filter(is_allowed).collect();
     if schemes.is_empty() {
         return None;
     }
+
     let ordinary =
         provider.load_private_key(PrivateKeyDer::Pkcs1(numbers.value().to_vec().into())).ok()?;
     let public_key = join(&[algorithm, *sequence(&ordinary.public_key()?)?.last()?])?.into();

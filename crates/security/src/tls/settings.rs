@@ -201,6 +201,7 @@ impl SslSettings {
             (None, Some(_), None) => bail!("ssl.keystore.certificate.chain needs ssl.keystore.key"),
             _ => {}
         }
+
         let password = self.keystore.password.as_ref();
         let key_password = self.key_password.as_ref();
         let key_store = StoreSettings {
@@ -211,6 +212,7 @@ impl SslSettings {
         let key = key_store.read("the key file", "ssl.keystore.key", |bytes| {
             store::parse_pem(bytes, password)?.private_key(key_password)
         })?;
+
         self.keystore.read("ssl.keystore.location", "ssl.keystore.certificate.chain", |bytes| {
             let (key, chain) = match key {
                 Some(key) => (key, store::parse_pem(bytes, password)?.certificates),
@@ -258,6 +260,7 @@ fn certify(
     if chain.is_empty() {
         bail!("found no certificate for the private key");
     }
+
     // `CertifiedKey::keys_match` would refuse certificates of X.509 version 1, which Java's brokers
     // accept.
     if let Some(public_key) = key.public_key() {
@@ -269,6 +272,7 @@ fn certify(
         };
         chain[..=own].rotate_right(1);
     }
+
     Ok(Arc::new(CertifiedKey::new(chain, key)))
 }
 
@@ -308,6 +312,7 @@ fn protocols(value: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {
     let version = |name| {
         Ok(if one_of(name, &["TLSv1.2", "TLSv1.3"])? == "TLSv1.2" { &TLS12 } else { &TLS13 })
     };
+
     let versions = current.map(version).collect::<Result<Vec<_>>>()?;
     if versions.is_empty() && !value.is_empty() {
         bail!("expected TLSv1.2 or TLSv1.3");
@@ -319,6 +324,7 @@ fn cipher_suites(value: &str) -> Result<Vec<CipherSuite>> {
     let iana_name = |suite: &CipherSuite| format!("{suite:?}").replace("TLS13_", "TLS_");
     let known: Vec<_> =
         provider()?.cipher_suites.iter().map(rustls::SupportedCipherSuite::suite).collect();
+
     let find = |name: &str| match known.iter().find(|suite| iana_name(suite) == name) {
         Some(suite) => Ok(*suite),
         None => bail!(

@@ -1,4 +1,5 @@
-//! [`StandIn`]: lets webpki check a peer's certificate of X.509 version 1, or with `CA:TRUE` (behaviour security_58).
+//! [`StandIn`]: lets webpki check a peer's certificate of X.509 version 1, or with `CA:TRUE`
+//! (behaviour security_58).
 //!
 //! Java accepts both. webpki refuses them before it looks at their chain, and has no option for
 //! that.
@@ -35,6 +36,7 @@ impl StandIn {
     pub(super) fn of(certificate: &[u8]) -> Option<Self> {
         let parsed = CertificateFields::parse(certificate)?;
         let [original, algorithm, signature] = sequence(certificate)?[..] else { return None };
+
         let mut fields = items(original, Tag::Sequence)?;
         let extensions;
         if parsed.is_version_1 {
@@ -55,6 +57,7 @@ impl StandIn {
         } else {
             return None;
         }
+
         let signed_part = join(&fields)?;
         let certificate =
             join(&[AnyRef::from_der(&signed_part).ok()?, algorithm, signature])?.into();

@@ -55,8 +55,10 @@ pub(super) fn identity(
         StoreFormat::Jks => Jks::parse(bytes, password)?.identity(key_password.or(password)),
         #[cfg(feature = "keystores")]
         StoreFormat::Pkcs12 => pkcs12::identity(bytes, password.or(key_password)),
-        _ => parse_pem(bytes, password)
-            .and_then(|pem| Ok((pem.private_key(key_password)?, pem.certificates))),
+        _ => {
+            let pem = parse_pem(bytes, password)?;
+            Ok((pem.private_key(key_password)?, pem.certificates))
+        }
     }
 }
 

@@ -64,6 +64,9 @@ impl TrustStore {
         if self.contains(certificate) {
             return verify_dates(&fields, now);
         }
+
+        // webpki refuses version 1 and `CA:TRUE` at once, so it checks a stand-in for such a
+        // certificate.
         let stand_in = StandIn::of(certificate);
         let adapted: Vec<_>;
         let (checked, algorithms): (_, Vec<&dyn SignatureVerificationAlgorithm>) = match &stand_in {
@@ -78,6 +81,7 @@ impl TrustStore {
             }
             None => (certificate, self.algorithms.all.to_vec()),
         };
+
         let usage = match role {
             PeerRole::Server => KeyUsage::server_auth(),
             PeerRole::Client => KeyUsage::client_auth(),
@@ -96,6 +100,7 @@ impl TrustStore {
                 )
                 .map(drop)
         });
+
         if let Err(error) = result {
             let intermediates =
                 intermediates.iter().filter_map(|der| CertificateFields::parse(der)).collect();
@@ -108,6 +113,7 @@ impl TrustStore {
             };
             return Err(chain.explain(&error));
         }
+
         // webpki ignores keyUsage. Java checks it, so that the key of a CA, or one that is meant
         // only for encryption, cannot log in.
         if !fields.can_sign_handshakes() {
@@ -120,6 +126,7 @@ impl TrustStore {
                 "its nsCertType does not allow this use: issue it again without nsCertType",
             ));
         }
+
         Ok(())
     }
 
@@ -135,16 +142,17 @@ impl TrustStore {
     ) -> Result<HandshakeSignatureValid, Error> {
         // rustls cannot parse version 1, and has no function for a bare key in TLS 1.2.
         let Some((_, algorithms)) =
-            self.algorithms.mapping.iter().find(|entry| entry.0 == signed.scheme)
+            self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme)
         else {
             return Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
         };
+
         let key = public_key_of(certificate)?;
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
-        if algorithms
+        let is_valid = algorithms
             .iter()
-            .any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok())
-        {
+            .any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok());
+        if is_valid {
             return Ok(HandshakeSignatureValid::assertion());
         }
         Err(explain_handshake_signature(certificate, self.algorithms).into())
@@ -164,6 +172,7 @@ impl TrustStore {
         if rsa_pss::is_own_scheme(signed.scheme) {
             return self.verify_tls12_signature(message, certificate, signed);
         }
+
         let key = public_key_of(certificate)?;
         verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms).map_err(
             |error| match error {

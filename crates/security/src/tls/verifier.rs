@@ -30,6 +30,7 @@ impl ServerCertVerifier for ServerVerifier {
         if self.accepts_any_certificate {
             return Ok(ServerCertVerified::assertion());
         }
+
         self.truststore.verify_chain(PeerRole::Server, certificate, intermediates, now)?;
         if !self.accepts_any_name {
             verify_name(certificate, name, self.truststore.contains(certificate))?;
@@ -70,6 +71,9 @@ fn verify_name(
     let result = ParsedCertificate::try_from(certificate)
         .and_then(|parsed| verify_server_name(&parsed, name));
     let Err(error) = result else { return Ok(()) };
+
+    // rustls reads only subjectAltName. As in Java, the CN is the fallback for a certificate
+    // without a host name there.
     let fields = fields_of(certificate)?;
     let mismatch = |presented| {
         CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into()
@@ -83,6 +87,7 @@ fn verify_name(
     if is_in_truststore {
         return Ok(());
     }
+
     let problem =
         if fields.is_version_1 { "X.509 version 1" } else { "the host name only in its CN" };
     Err(refusal(format!(
