@@ -8,6 +8,9 @@ use crate::error::{Error, Result};
 const VALUES_PER_BYTE: usize = 8;
 const VALUES_MIN: usize = 1 << 16;
 
+/// The count of zero that follows the last block of an array or a map.
+pub(super) const END_OF_BLOCKS: u8 = 0;
+
 /// The rest of a payload.
 #[derive(Clone, Copy)]
 pub(super) struct Input<'a> {
@@ -27,12 +30,12 @@ impl<'a> Input<'a> {
 
     #[inline]
     pub(super) fn fixed(&mut self, length: usize) -> Result<&'a [u8]> {
-        self.rest.split_off(..length).ok_or_else(cut)
+        self.rest.split_off(..length).ok_or_else(truncated)
     }
 
     #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        let (first, rest) = self.rest.split_first_chunk().ok_or_else(cut)?;
+        let (first, rest) = self.rest.split_first_chunk().ok_or_else(truncated)?;
         self.rest = rest;
         Ok(*first)
     }
@@ -47,6 +50,7 @@ impl<'a> Input<'a> {
                 return Ok((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed());
             }
         }
+
         Err(Error::invalid_record("a number has more than 10 bytes"))
     }
 
@@ -79,6 +83,7 @@ impl<'a> Input<'a> {
         if self.is_plain_bytes {
             return Ok(std::mem::take(&mut self.rest));
         }
+
         let length = usize::try_from(self.long()?)
             .map_err(|_| Error::invalid_record("a length is negative"))?;
         self.fixed(length)
@@ -94,21 +99,26 @@ impl<'a> Input<'a> {
     #[inline]
     pub(super) fn choice<'c, T>(&mut self, choices: &'c [T]) -> Result<(usize, &'c T)> {
         let index = self.long()?;
-        let chosen =
-            usize::try_from(index).ok().and_then(|index| Some((index, choices.get(index)?)));
-        chosen.ok_or_else(|| {
-            Error::invalid_record(format_args!("the union or enum has no index {index}"))
-        })
+        if let Ok(position) = usize::try_from(index)
+            && let Some(chosen) = choices.get(position)
+        {
+            return Ok((position, chosen));
+        }
+
+        Err(Error::invalid_record(format_args!("the union or enum has no index {index}")))
     }
 
     /// Returns the number of items in the next block of an array or a map. 0 is the end.
     pub(super) fn block(&mut self) -> Result<usize> {
         let count = self.long()?;
         if count < 0 {
+            // A negative count is followed by the size of the block in bytes, which we do not need.
             self.long()?;
         }
+
         let count = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-        self.count_values(count).map(|()| count)
+        self.count_values(count)?;
+        Ok(count)
     }
 
     /// Calls `read` with the index of each item of an array or a map.
@@ -136,7 +146,9 @@ impl<'a> Input<'a> {
         if self.depth >= DEPTH_MAX {
             return Err(too_deep());
         }
+
         self.count_values(fields)?;
+
         self.depth += 1;
         let result = read(self);
         self.depth -= 1;
@@ -151,7 +163,7 @@ impl<'a> Input<'a> {
     }
 }
 
-fn cut() -> Error {
+fn truncated() -> Error {
     Error::invalid_record("the data ends too early")
 }
 

@@ -50,6 +50,7 @@ impl BufferVisitor {
         {
             return Self::Named(first);
         }
+
         tracing::warn!(
             "cannot recognise how this version of serde buffers `untagged` and `flatten` types, \
              so an Avro record that also fits another branch of its union can be read only into a \
@@ -88,6 +89,7 @@ fn samples() -> [Option<&'static str>; 4] {
     enum AdjacentlyTagged {
         Variant,
     }
+
     [
         visitor_of_value::<Untagged>(),
         visitor_of_field::<Flattened>(),
@@ -139,8 +141,8 @@ impl<'de> Deserializer<'de> for VisitorRecorder<'_> {
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map
-        struct enum identifier ignored_any
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit
+        unit_struct seq tuple tuple_struct map struct enum identifier ignored_any
     }
 }
 

@@ -44,7 +44,8 @@ impl<'a, 'de> Decoder<'a, 'de> {
     }
 
     fn enter_branch(&mut self, branches: &'a [NodeId]) -> Result<()> {
-        self.node = &self.nodes[*self.input.choice(branches)?.1];
+        let (_, branch) = self.input.choice(branches)?;
+        self.node = &self.nodes[*branch];
         self.branches = branches;
         Ok(())
     }
@@ -66,6 +67,7 @@ impl<'a, 'de> Decoder<'a, 'de> {
         if !self.node.is_named() || self.branches.is_empty() {
             return Ok(());
         }
+
         match rust.find_branch(self.nodes, self.branches)? {
             Some((_, node)) if ptr::eq(node, self.node) => Ok(()),
             _ => Err(rust.mismatch(self.node)),
@@ -76,19 +78,21 @@ impl<'a, 'de> Decoder<'a, 'de> {
     /// types whose name serde does not reveal.
     fn check_distinct(&self, has_field: impl Fn(&[Field], &Field) -> bool) -> Result<()> {
         let Kind::Record(fields) = &self.node.kind else { return Ok(()) };
-        for rival in self
-            .branches
-            .iter()
-            .map(|id| &self.nodes[*id])
-            .filter(|rival| !ptr::eq(*rival, self.node))
-        {
-            let is_optional = |field: &Field| {
-                self.nodes.branches(&self.nodes[field.node]).any(|node| node.kind == Kind::Null)
-            };
+        let is_optional = |field: &Field| {
+            self.nodes.branches(&self.nodes[field.node]).any(|node| node.kind == Kind::Null)
+        };
+        let can_fill = |field: &Field| {
+            field.default.is_some() || is_optional(field) || has_field(fields, field)
+        };
+
+        for id in self.branches {
+            let rival = &self.nodes[*id];
+            if ptr::eq(rival, self.node) {
+                continue;
+            }
+
             if let Kind::Record(needed) = &rival.kind
-                && needed.iter().all(|field| {
-                    field.default.is_some() || is_optional(field) || has_field(fields, field)
-                })
+                && needed.iter().all(can_fill)
             {
                 return Err(Error::invalid_record(format_args!(
                     "the data is {}, and a Rust type without a name cannot tell it from {}: use \
@@ -97,6 +101,7 @@ impl<'a, 'de> Decoder<'a, 'de> {
                 )));
             }
         }
+
         Ok(())
     }
 
@@ -107,6 +112,7 @@ impl<'a, 'de> Decoder<'a, 'de> {
         if self.branches.is_empty() || self.is_only_branch_named(name) {
             return Ok(());
         }
+
         self.check_branch(&RustType { variant: None, name: Some(name), avro: Some(avro) })
     }
 
@@ -152,6 +158,7 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
     #[inline]
     fn deserialize_any<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
         self.enter_union()?;
+
         let nodes = self.nodes;
         match &self.node.kind {
             Kind::Null => visitor.visit_unit(),
@@ -286,11 +293,13 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         if self.node.is_newtype(name) {
             return self.deserialize_tuple_struct(name, 1, visitor);
         }
+
         let rust = RustType::with_name_only(name);
         if rust.find_branch(self.nodes, self.branches)?.is_some() {
             self.check_branch(&rust)?;
             self.branches = &[];
         }
+
         visitor.visit_newtype_struct(self)
     }
 
@@ -303,9 +312,11 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value> {
         self.enter_union()?;
+
         // The most common cases need no look at the content of the variants.
         let find = |wanted: &str| names.iter().find(|variant| **variant == wanted);
-        match (&self.node.kind, find(&self.node.name).or_else(|| find(&self.node.simple_name))) {
+        let named_variant = find(&self.node.name).or_else(|| find(&self.node.simple_name));
+        match (&self.node.kind, named_variant) {
             (Kind::Enum { symbols, default: None }, None) if self.is_only_branch_named(name) => {
                 return visitor.visit_enum(StrDeserializer::new(self.input.choice(symbols)?.1));
             }
@@ -315,6 +326,7 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             }
             _ => {}
         }
+
         let node = self.node;
         let (rust_enum, visitor) = variants::inspect(names, visitor)?;
         let fits = rust_enum
@@ -327,11 +339,13 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             let name = rust.variant.unwrap_or_default();
             return visitor.visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
         }
+
         // The visitor either has a variant for all unknown names, or returns an error that lists
         // its variants.
         let Kind::Enum { symbols, default } = &node.kind else {
             return visitor.visit_enum(Branch { decoder: self, name: &node.name });
         };
+
         self.enter_named(Type::Enum, name)?;
         let symbol = self.input.choice(symbols)?.1.as_str();
         let is_unknown = !names.contains(&symbol) && rust_enum.has_catch_all == Some(false);
@@ -366,6 +380,7 @@ impl Fields<'_, '_> {
         if self.names.contains(&field.name.as_str()) {
             return &field.name;
         }
+
         let is_wanted = |alias: &&String| {
             self.names.contains(&alias.as_str())
                 && self.all.iter().all(|other| other.name != **alias)
@@ -397,7 +412,10 @@ impl<'de> SeqAccess<'de> for Fields<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        (!self.rest.is_empty()).then(|| self.next_value_seed(seed)).transpose()
+        if self.rest.is_empty() {
+            return Ok(None);
+        }
+        self.next_value_seed(seed).map(Some)
     }
 }
 
@@ -425,9 +443,10 @@ impl<'de> SeqAccess<'de> for Items<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        (self.left > 0)
-            .then(|| self.read(seed).map_err(|error| error.in_item(self.index)))
-            .transpose()
+        if self.left == 0 {
+            return Ok(None);
+        }
+        self.read(seed).map(Some).map_err(|error| error.in_item(self.index))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -442,6 +461,7 @@ impl<'de> MapAccess<'de> for Items<'_, 'de> {
         if self.left == 0 {
             return Ok(None);
         }
+
         self.key = self.input.string()?;
         seed.deserialize(StrDeserializer::new(self.key)).map(Some)
     }

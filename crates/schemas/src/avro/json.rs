@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value};
 
-use super::binary::{Input, write_bytes, write_count, write_long};
+use super::binary::{END_OF_BLOCKS, Input, write_bytes, write_count, write_long};
 use super::logical::Logical;
 use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
 use crate::codec::{
@@ -55,7 +55,9 @@ impl Printer<'_> {
             }
             Kind::Array(item) => self.between(*b"[]", |this| {
                 input.items(|input, index| {
-                    this.json.out.extend((index > 0).then_some(b','));
+                    if index > 0 {
+                        this.json.out.push(b',');
+                    }
                     this.print(&nodes[*item], input).map_err(|error| error.in_item(index))
                 })
             }),
@@ -76,7 +78,9 @@ impl Printer<'_> {
         print: impl FnOnce(&mut Self) -> Result<()>,
     ) -> Result<()> {
         self.json.out.push(open);
-        print(self).map(|()| self.json.out.push(close))
+        print(self)?;
+        self.json.out.push(close);
+        Ok(())
     }
 
     /// Whether the plain JSON of the value at `input` could be taken for another branch, or for the
@@ -92,6 +96,7 @@ impl Printer<'_> {
         let all = || branches.iter().map(|id| &nodes[*id]);
         let is_name = |key: &str| key == BYTES_KEY || all().any(|branch| branch.name == key);
         let is_object = |node: &&Node| matches!(node.kind, Kind::Record(_) | Kind::Map(_));
+
         Ok(match &node.kind {
             Kind::Null | Kind::Boolean | Kind::Array(_) => false,
             Kind::Record(_) | Kind::Map(_) if all().filter(is_object).nth(1).is_some() => true,
@@ -101,6 +106,7 @@ impl Printer<'_> {
             Kind::String => input.string().is_err(),
             _ if branches.len() > TRIED_BRANCHES_MAX => true,
             _ => {
+                // Try it out: print the plain JSON, and see which branch the encoder gives it.
                 let start = self.json.out.len();
                 self.print(node, &mut input)?;
                 let out = &mut *self.json.out;
@@ -181,6 +187,7 @@ impl<'a> Encoder<'a> {
         let was_in_default = std::mem::replace(&mut self.is_in_default, true);
         let result = self.encode(node, default, out);
         self.is_in_default = was_in_default;
+
         result
             .map_err(|error| if was_in_default { error } else { error.context("invalid default") })
     }
@@ -192,9 +199,11 @@ impl<'a> Encoder<'a> {
         if self.depth > DEPTH_MAX {
             return Err(too_deep());
         }
+
         self.steps_left -= 1;
         let level = usize::from(!matches!(node.kind, Kind::Union(_)));
         self.depth += level;
+
         let result = self.encode_value(node, value, out);
         self.depth -= level;
         result
@@ -212,7 +221,9 @@ impl<'a> Encoder<'a> {
                 for (index, value) in items.iter().enumerate() {
                     self.encode(&nodes[*item], value, out).map_err(|error| error.in_item(index))?;
                 }
-                out.extend((!items.is_empty()).then_some(0));
+                if !items.is_empty() {
+                    out.push(END_OF_BLOCKS);
+                }
             }
             (Kind::Map(item), Value::Object(members)) => {
                 write_count(members.len(), out);
@@ -220,7 +231,9 @@ impl<'a> Encoder<'a> {
                     write_bytes(&unescape_key(key), out);
                     self.encode(&nodes[*item], value, out).map_err(|error| error.in_field(key))?;
                 }
-                out.extend((!members.is_empty()).then_some(0));
+                if !members.is_empty() {
+                    out.push(END_OF_BLOCKS);
+                }
             }
             _ => self
                 .encode_scalar(node, value, out)
@@ -236,18 +249,22 @@ impl<'a> Encoder<'a> {
             Some(text @ ("NaN" | "Infinity" | "-Infinity")) => text.parse().ok(),
             _ => value.as_f64(),
         };
+
         let bytes = |size| match (logical, value) {
             (Some(logical), Value::String(text)) => logical.parse_bytes(text, size),
             // Refuse a number with more digits, because the JSON parser may have rounded it.
-            (Some(logical), Value::Number(number)) => Some(number.to_string())
-                .filter(|text| !number.is_f64() || text.len() <= 16)
-                .and_then(|text| logical.parse_bytes(&text, size)),
+            (Some(logical), Value::Number(number)) => {
+                let text = number.to_string();
+                let may_be_rounded = number.is_f64() && text.len() > 16;
+                if may_be_rounded { None } else { logical.parse_bytes(&text, size) }
+            }
             (None, Value::String(text)) if self.is_in_default => {
                 text.chars().map(|c| u8::try_from(c).ok()).collect()
             }
             (_, Value::Object(_)) => escaped_bytes(value),
             _ => BASE64_STANDARD.decode(value.as_str()?).ok(),
         };
+
         match &node.kind {
             Kind::Null => value.as_null()?,
             Kind::Boolean => out.push(value.as_bool()?.into()),
@@ -257,7 +274,7 @@ impl<'a> Encoder<'a> {
             Kind::Double => out.extend(float()?.to_le_bytes()),
             Kind::Bytes => write_bytes(&bytes(None)?, out),
             Kind::Fixed(size) => {
-                out.extend(bytes(Some(*size)).filter(|bytes| bytes.len() == *size)?)
+                out.extend(bytes(Some(*size)).filter(|bytes| bytes.len() == *size)?);
             }
             Kind::String if value.is_object() => write_bytes(&bytes(None)?, out),
             Kind::String => write_bytes(value.as_str()?.as_bytes(), out),
@@ -277,15 +294,16 @@ impl<'a> Encoder<'a> {
     ) -> Result<()> {
         let nodes = self.nodes;
         self.steps_left = self.steps_left.saturating_sub(fields.len() / 8);
-        if !self.is_in_default
-            && fields.iter().filter(|field| members.contains_key(&field.name)).count()
-                < members.len()
-        {
+
+        let known_members =
+            || fields.iter().filter(|field| members.contains_key(&field.name)).count();
+        if !self.is_in_default && known_members() < members.len() {
             let unknown =
                 members.keys().find(|name| fields.iter().all(|field| field.name != **name));
             return Err(Error::invalid_record("the schema has no such field")
                 .in_field(unknown.map_or("", String::as_str)));
         }
+
         for field in fields {
             let result = match members.get(&field.name) {
                 Some(value) => self.encode(&nodes[field.node], value, out),
@@ -293,6 +311,7 @@ impl<'a> Encoder<'a> {
             };
             result.map_err(|error| error.in_field(&field.name))?;
         }
+
         Ok(())
     }
 
@@ -306,6 +325,7 @@ impl<'a> Encoder<'a> {
     ) -> Result<usize> {
         let nodes = self.nodes;
         let start = out.len();
+
         let all = || branches.iter().map(|id| &nodes[*id]).enumerate();
         let wrapper = value.as_object().filter(|members| members.len() == 1 && !self.is_in_default);
         let named = all().filter_map(|(index, node)| {
@@ -314,6 +334,8 @@ impl<'a> Encoder<'a> {
         let plain = all()
             .filter_map(|(index, node)| Some((index, node, value, Preference::of(node, value)?)));
         self.steps_left = self.steps_left.saturating_sub(branches.len() / 8);
+
+        // The best branch so far, and an earlier one that fits equally well.
         let mut chosen = None;
         let mut rival = None;
         let mut inner_error = None;
@@ -322,6 +344,7 @@ impl<'a> Encoder<'a> {
             if chosen.is_some_and(|(_, best)| best < preference || self.is_in_default) {
                 continue;
             }
+
             let end = out.len();
             write_count(index, out);
             match self.encode(node, value, out) {
@@ -343,6 +366,7 @@ impl<'a> Encoder<'a> {
             }
             out.truncate(end);
         }
+
         match (chosen, rival) {
             (Some((index, _)), None) => Ok(index),
             (Some((second, _)), Some((first, _))) => {
@@ -353,10 +377,8 @@ impl<'a> Encoder<'a> {
                 )))
             }
             (None, _) => Err(inner_error.unwrap_or_else(|| {
-                mismatch(
-                    &Vec::from_iter(all().take(20).map(|(_, node)| describe(node))).join(" or "),
-                    value,
-                )
+                let expected = Vec::from_iter(all().take(20).map(|(_, node)| describe(node)));
+                mismatch(&expected.join(" or "), value)
             })),
         }
     }
@@ -426,6 +448,7 @@ pub(super) fn check_defaults(nodes: &Nodes) -> Result<()> {
             checked.map_err(|error| error.in_field(&field.name).in_field(&node.name))?;
         }
     }
+
     Ok(())
 }
 
@@ -446,10 +469,12 @@ fn example_of<'a>(
     if let Some(logical) = node.logical {
         return Some(format!("\"{}\"", logical.example()));
     }
+
     let is_record = matches!(node.kind, Kind::Record(_));
     if open.len() >= DEPTH_MAX || is_record && open.contains(&node.name.as_str()) {
         return None;
     }
+
     open.push(&node.name);
     let mut inner = |id: NodeId| example_of(nodes, &nodes[id], open, steps_left);
     let json = match &node.kind {
@@ -469,11 +494,12 @@ fn example_of<'a>(
         Kind::Union(branches) => {
             let is_null = |id: &NodeId| nodes[*id].kind == Kind::Null;
             let null = || branches.iter().any(is_null).then(|| "null".to_owned());
-            match branches
+            let first_example = branches
                 .iter()
                 .filter(|id| !is_null(id))
-                .find_map(|id| Some((&*nodes[*id].name, inner(*id)?)))
-            {
+                .find_map(|id| Some((&*nodes[*id].name, inner(*id)?)));
+
+            match first_example {
                 Some(named) if has_choice(nodes, branches) => Some(json_object([named])),
                 Some((_, json)) => Some(json),
                 None => null(),
@@ -485,6 +511,7 @@ fn example_of<'a>(
             members.collect::<Option<Vec<_>>>().map(json_object)
         }
     };
+
     open.pop();
     json.filter(|json| json.len() <= 1 << 20)
 }

@@ -65,11 +65,13 @@ impl Logical {
     /// Returns `None` for a number outside the calendar.
     pub(super) fn print_number(self, number: i64) -> Option<String> {
         let nanos = i128::from(number) * self.unit_nanos();
+
         // The library's `Timestamp` ends a day before 9999-12-31, which databases use for "no end".
         // Its civil types reach that day.
         let seconds = i64::try_from(nanos / 1_000_000_000).ok()?;
         let civil =
             EPOCH.checked_add(SignedDuration::new(seconds, (nanos % 1_000_000_000) as i32)).ok()?;
+
         match self {
             Self::Date => Some(civil.date().to_string()),
             Self::Time { .. } if (0..DAY_NANOS.into()).contains(&nanos) => {
@@ -90,10 +92,15 @@ impl Logical {
             text.contains(':')
                 && text.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte))
         };
+
         let duration: SignedDuration = match self {
-            Self::Date => since_epoch(
-                text.parse::<Date>().ok().filter(|date| date.to_string() == text)?.into(),
-            ),
+            Self::Date => {
+                let date = text.parse::<Date>().ok()?;
+                if date.to_string() != text {
+                    return None;
+                }
+                since_epoch(date.into())
+            }
             Self::Time { .. } if is_clock(text) => {
                 text.parse::<Time>().ok()?.duration_since(Time::midnight())
             }
@@ -108,9 +115,13 @@ impl Logical {
             }
             _ => return None,
         };
+
         let nanos = duration.as_nanos();
         let unit = self.unit_nanos();
-        i64::try_from(nanos / unit).ok().filter(|_| nanos % unit == 0)
+        if nanos % unit != 0 {
+            return None;
+        }
+        i64::try_from(nanos / unit).ok()
     }
 
     /// Returns `None` for bytes that are not a value of this type.
@@ -143,22 +154,27 @@ impl Logical {
             Self::Decimal { precision, scale } => {
                 let number = parse_decimal(text, scale)?;
                 let is_zero = number.sign() == num_bigint::Sign::NoSign;
-                (is_zero || number.magnitude().to_string().len() <= precision).then_some(())?;
+                if !is_zero && number.magnitude().to_string().len() > precision {
+                    return None;
+                }
+
+                // A `fixed` is filled up at the front with the sign of the two's complement.
                 let bytes = number.to_signed_bytes_be();
-                let padding = size
-                    .map_or(Some(0), |size| size.min(DECIMAL_BYTES_MAX).checked_sub(bytes.len()))?;
+                let padding = match size {
+                    Some(size) => size.min(DECIMAL_BYTES_MAX).checked_sub(bytes.len())?,
+                    None => 0,
+                };
                 let sign = if number.sign() == num_bigint::Sign::Minus { 0xff } else { 0 };
                 Some([vec![sign; padding], bytes].concat())
             }
             Self::BigDecimal => {
                 let (text, exponent) = text.split_once('E').unwrap_or((text, "0"));
                 let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+
                 let mut out = Vec::new();
                 write_bytes(&parse_decimal(text, scale)?.to_signed_bytes_be(), &mut out);
-                write_long(
-                    i32::try_from(scale).ok()?.checked_sub(exponent.parse().ok()?)?.into(),
-                    &mut out,
-                );
+                let scale = i32::try_from(scale).ok()?.checked_sub(exponent.parse().ok()?)?;
+                write_long(scale.into(), &mut out);
                 Some(out)
             }
             Self::Uuid => Uuid::try_parse(text).ok().map(|uuid| uuid.as_bytes().to_vec()),
@@ -166,11 +182,8 @@ impl Logical {
                 let (months, rest) = text.strip_prefix('P')?.strip_suffix('S')?.split_once('M')?;
                 let (days, seconds) = rest.split_once("DT")?;
                 let millis = u32::try_from(parse_decimal(seconds, 3)?).ok()?;
-                Some(
-                    [months.parse().ok()?, days.parse().ok()?, millis]
-                        .map(u32::to_le_bytes)
-                        .concat(),
-                )
+                let parts = [months.parse().ok()?, days.parse().ok()?, millis];
+                Some(parts.map(u32::to_le_bytes).concat())
             }
             _ => None,
         }
@@ -178,7 +191,11 @@ impl Logical {
 }
 
 fn print_decimal(bytes: &[u8], scale: usize) -> Option<String> {
-    let number = (bytes.len() <= DECIMAL_BYTES_MAX).then(|| BigInt::from_signed_bytes_be(bytes))?;
+    if bytes.len() > DECIMAL_BYTES_MAX {
+        return None;
+    }
+
+    let number = BigInt::from_signed_bytes_be(bytes);
     let sign = if number.sign() == num_bigint::Sign::Minus { "-" } else { "" };
     let digits = format!("{:0>1$}", number.magnitude().to_string(), scale + 1);
     let (whole, fraction) = digits.split_at(digits.len() - scale);
@@ -190,9 +207,14 @@ fn parse_decimal(text: &str, scale: usize) -> Option<BigInt> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let fraction = fraction.trim_end_matches('0');
     let digits = whole.strip_prefix('-').unwrap_or(whole);
+
     let is_valid = text.len() <= 3 * DECIMAL_BYTES_MAX
         && fraction.len() <= scale
         && !digits.is_empty()
         && digits.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit());
-    is_valid.then(|| format!("{whole}{fraction:0<scale$}"))?.parse().ok()
+    if !is_valid {
+        return None;
+    }
+
+    format!("{whole}{fraction:0<scale$}").parse().ok()
 }

@@ -49,9 +49,13 @@ pub(super) fn best<T>(
         match (fit, &best) {
             (None, _) => {}
             (Some(fit), Some((_, closest))) if fit >= *closest => is_tied |= fit == *closest,
-            (Some(fit), _) => (best, is_tied) = (Some((candidate, fit)), false),
+            (Some(fit), _) => {
+                best = Some((candidate, fit));
+                is_tied = false;
+            }
         }
     }
+
     if is_tied {
         return Err(Error::invalid_record(format_args!(
             "{wanted} has more than one match: use the full name of the Avro type to tell them \
@@ -101,7 +105,7 @@ impl RustType {
         branches: &[NodeId],
     ) -> Result<Option<(usize, &'a Node)>> {
         let branches = branches.iter().map(|id| &nodes[*id]).enumerate();
-        best(self, branches.map(|branch| (branch, self.write_fit(branch.1))))
+        best(self, branches.map(|(index, node)| ((index, node), self.write_fit(node))))
     }
 
     #[inline]
@@ -131,6 +135,7 @@ impl RustType {
         let promotion =
             self.avro.filter(|to| node.type_of().is_promotable_to(*to)).map(Fit::Promotion);
         let is_named = |id: &NodeId| matches!(self.fit(&nodes[*id]), Some(Fit::VariantName(_)));
+
         match self.fit(node).or(promotion)? {
             // For an enum, a unit variant stands for one symbol, and not for the branch.
             _ if self.avro.is_none() && node.type_of() == Type::Enum => None,
@@ -145,10 +150,11 @@ impl RustType {
         if let Some(fit) = self.variant.and_then(|variant| name_fit(variant, node)) {
             return Some(Fit::VariantName(fit));
         }
+
         match (self.avro?, node.type_of()) {
             (Type::Record, Type::Record) | (Type::Enum, Type::Enum) => {
                 let name = self.name?;
-                let fit = name_fit(self.name?, node)?;
+                let fit = name_fit(name, node)?;
                 let is_reused = self.variant.is_some_and(|variant| !name.contains(variant));
                 Some(if is_reused { Fit::ReusedContent } else { Fit::TypeName(fit) })
             }
@@ -174,15 +180,13 @@ impl fmt::Display for RustType {
 
 fn name_fit(name: &str, node: &Node) -> Option<NameFit> {
     let simple_name = &node.simple_name;
+    let is_alias = |alias: &String| alias == name || alias.rsplit('.').next() == Some(name);
+
     if node.name == name {
         Some(NameFit::Full)
     } else if simple_name == name {
         Some(NameFit::Simple)
-    } else if node
-        .aliases
-        .iter()
-        .any(|alias| alias == name || alias.rsplit('.').next() == Some(name))
-    {
+    } else if node.aliases.iter().any(is_alias) {
         Some(NameFit::SimpleAlias)
     } else {
         let is_null = matches!(node.kind, Kind::Null) && name == "None";

@@ -47,9 +47,8 @@ impl WrittenVariants {
 
 impl AvroSchema {
     pub(crate) fn parse(text: &str, references: &[(String, String)]) -> Result<Self> {
-        Ok(Self {
-            nodes: parser::parse(references.iter().map(|(_, text)| text.as_str()).chain([text]))?,
-        })
+        let texts = references.iter().map(|(_, text)| text.as_str()).chain([text]);
+        Ok(Self { nodes: parser::parse(texts)? })
     }
 
     /// Whether the schema is just `"bytes"`. Confluent writes such data without its length.
@@ -101,6 +100,7 @@ impl AvroSchema {
         let own = OwnSchema { nodes: &self.nodes, first_variants: &variants.0 };
         let start = out.len();
         value.serialize(ValueWriter::new(&own, self.nodes.root(), out))?;
+
         if let Some(latest) = latest {
             let mut resolver = Resolver::new(&self.nodes, &latest.nodes, Loss::Refused);
             let converted = resolver.resolve(Input::new(&out[start..], false));
@@ -109,6 +109,7 @@ impl AvroSchema {
                 error.context("cannot convert the value to the latest version")
             })?);
         }
+
         latest.unwrap_or(self).finish_payload(out, start);
         Ok(())
     }
@@ -116,6 +117,7 @@ impl AvroSchema {
     /// Removes the length from the data at `start`, if the schema is `"bytes"`.
     fn finish_payload(&self, out: &mut Vec<u8>, start: usize) {
         if self.is_plain_bytes() {
+            // The length is a varint, whose last byte is the first one below 0x80.
             let length_bytes =
                 out[start..].iter().position(|byte| *byte < 0x80).map_or(0, |last| last + 1);
             out.drain(start..start + length_bytes);

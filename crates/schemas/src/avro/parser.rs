@@ -26,6 +26,7 @@ pub(super) fn parse<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Nodes> {
         parser.defined_in_text.clear();
         root = parser.parse(&parse_schema_json(&Format::Avro.standard_text(text))?, "")?;
     }
+
     match parser.undefined.keys().min() {
         Some(name) => Err(Error::invalid_schema(format_args!("unknown type `{name}`"))),
         None => Ok(Nodes { all: parser.nodes, root }),
@@ -46,11 +47,13 @@ struct Parser {
 impl Parser {
     fn parse(&mut self, schema: &Value, namespace: &str) -> Result<NodeId> {
         self.check_extra_names()?;
+
         let name = match schema.get("type").unwrap_or(schema) {
             Value::String(name) => name.as_str(),
             Value::Array(branches) => return self.parse_union(branches, namespace),
             _ => return self.parse(attribute(schema, "type", Some)?, namespace),
         };
+
         let kind = match name {
             "record" | "error" | "enum" | "fixed" if schema.is_object() => {
                 return self.define(name, schema, namespace);
@@ -66,6 +69,7 @@ impl Parser {
                 None => return self.refer_to(name, namespace),
             },
         };
+
         Ok(self.add(name, logical_type_of(schema, &kind), kind))
     }
 
@@ -93,10 +97,12 @@ impl Parser {
             .iter()
             .map(|branch| self.parse(branch, namespace))
             .collect::<Result<Vec<_>>>()?;
+
         if ids.iter().any(|id| matches!(self.nodes[id.0].kind, Kind::Union(_))) {
             return Err(Error::invalid_schema("a union contains a union"));
         }
         check_unique("branch", ids.iter().map(|id| &self.nodes[id.0].name))?;
+
         Ok(self.add("union", None, Kind::Union(ids)))
     }
 
@@ -108,6 +114,8 @@ impl Parser {
         if let Some(id) = defined.or_else(|| self.undefined.get(&full_name)) {
             return Ok(*id);
         }
+
+        // The definition may come later, so reserve a node that `define` fills in.
         let id = self.add(&full_name, None, Kind::Null);
         self.undefined.insert(full_name, id);
         Ok(id)
@@ -119,8 +127,11 @@ impl Parser {
         if primitive(&name).is_some() || !self.defined_in_text.insert(name.clone()) {
             return Err(Error::invalid_schema(format_args!("the type `{name}` is defined twice")));
         }
+
+        // Register the name before parsing the content, because a record may refer to itself.
         let id = self.undefined.remove(&name).unwrap_or_else(|| self.add(&name, None, Kind::Null));
         self.defined.insert(name.clone(), id);
+
         let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
         let kind = match keyword {
             "fixed" => {
@@ -129,9 +140,11 @@ impl Parser {
             "enum" => parse_enum(schema)?,
             _ => Kind::Record(self.parse_fields(schema, namespace)?),
         };
+
         let aliases = aliases_of(schema)?;
         self.aliases += aliases.len();
         self.check_extra_names()?;
+
         let node = &mut self.nodes[id.0];
         node.aliases =
             aliases.iter().map(|alias| qualify(alias, namespace)).collect::<Result<_>>()?;
@@ -147,6 +160,7 @@ impl Parser {
             check_name(&name)?;
             let node = self.parse(attribute(field, "type", Some)?, namespace);
             let node = node.map_err(|error| error.in_field(&name))?;
+
             fields.push(Field {
                 name,
                 aliases: aliases_of(field)?,
@@ -154,6 +168,7 @@ impl Parser {
                 default: field.get("default").cloned(),
             });
         }
+
         check_unique("field", fields.iter().map(|field| &field.name))?;
         Ok(fields)
     }
@@ -177,6 +192,7 @@ fn parse_enum(schema: &Value) -> Result<Kind> {
     let symbols = attribute(schema, "symbols", strings)?;
     symbols.iter().try_for_each(|symbol| check_name(symbol))?;
     check_unique("symbol", symbols.iter())?;
+
     match schema["default"].as_str().map(str::to_owned) {
         Some(default) if !symbols.contains(&default) => Err(Error::invalid_schema(format_args!(
             "the default `{default}` is not a symbol of its enum"
@@ -229,18 +245,21 @@ pub(super) fn check_names(nodes: &Nodes) -> Result<()> {
         };
         if is_valid { Ok(()) } else { Err(Error::invalid_schema(invalid())) }
     };
+
     for node in &nodes.all {
         node.aliases
             .iter()
             .chain([&node.name])
             .flat_map(|name| name.split('.'))
             .try_for_each(check)?;
+
         match &node.kind {
             Kind::Record(fields) => fields.iter().try_for_each(|field| check(&field.name))?,
             Kind::Enum { symbols, .. } => symbols.iter().try_for_each(|symbol| check(symbol))?,
             _ => {}
         }
     }
+
     Ok(())
 }
 
@@ -250,6 +269,7 @@ fn logical_type_of(schema: &Value, kind: &Kind) -> Option<Logical> {
     let name = schema["logicalType"].as_str()?;
     let timestamp =
         |unit_nanos| Logical::Timestamp { unit_nanos, is_local: name.starts_with("local-") };
+
     Some(match (name, kind) {
         ("date", Kind::Int) => Logical::Date,
         ("time-millis", Kind::Int) => Logical::Time { unit_nanos: 1_000_000 },
@@ -261,8 +281,10 @@ fn logical_type_of(schema: &Value, kind: &Kind) -> Option<Logical> {
             let number = |value: &Value| usize::try_from(value.as_u64()?).ok();
             let precision = number(&schema["precision"])?;
             let scale = schema.get("scale").map_or(Some(0), number)?;
-            (precision > 0 && scale <= precision.min(SCALE_MAX))
-                .then_some(Logical::Decimal { precision, scale })?
+            if precision == 0 || scale > precision.min(SCALE_MAX) {
+                return None;
+            }
+            Logical::Decimal { precision, scale }
         }
         ("big-decimal", Kind::Bytes) => Logical::BigDecimal,
         ("uuid", Kind::Fixed(16)) => Logical::Uuid,

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::mem;
 
-use super::binary::{Input, insert_counts, write_bytes, write_count, write_long};
+use super::binary::{END_OF_BLOCKS, Input, insert_counts, write_bytes, write_count, write_long};
 use super::decoder::Decoder;
 use super::json::Encoder;
 use super::matching::{Fit, NameFit, best, schema_fit};
@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 
 thread_local! {
     /// The buffers of the last conversion, which the next one reuses.
-    static BUFFERS: RefCell<(Vec<u8>, Vec<WrittenField>)> = const { RefCell::new((Vec::new(), Vec::new())) };
+    static BUFFERS: RefCell<(Vec<u8>, Vec<WrittenField>)> =
+        const { RefCell::new((Vec::new(), Vec::new())) };
 }
 
 const KEPT_BYTES_MAX: usize = 1 << 20;
@@ -74,17 +75,20 @@ impl<'a> Resolver<'a> {
     ) -> Result<(&'a Node, &'a Node)> {
         let writer = self.writer;
         let reader = self.reader;
+
         let mut siblings = &[][..];
         if let Kind::Union(branches) = &from.kind {
             from = &writer[*input.choice(branches)?.1];
             siblings = branches;
         }
+
         if let Kind::Union(branches) = &to.kind {
             let fits = branches.iter().map(|id| schema_fit(from, &reader[*id])).enumerate();
             let index = best(&from.name, fits)?.ok_or_else(|| mismatch(from, to))?;
             write_count(index, &mut self.out);
             to = &reader[branches[index]];
         }
+
         let also_matches = |id: &&NodeId| schema_fit(&writer[**id], to).is_some();
         match schema_fit(from, to) {
             None => Err(mismatch(from, to)),
@@ -111,21 +115,23 @@ impl<'a> Resolver<'a> {
         let has_names = from.is_named() || from.type_of() == Type::Union;
         let (from, to) =
             if is_same && !has_names { (from, to) } else { self.match_types(from, to, input)? };
+
         let writer = self.writer;
         let reader = self.reader;
         let out = &mut self.out;
         if out.len() > self.limit {
             return Err(too_large());
         }
+
         match (&from.kind, &to.kind) {
             (Kind::Fixed(size), Kind::Fixed(other)) if size != other => {
                 return Err(mismatch(from, to));
             }
             (Kind::Int | Kind::Long, Kind::Float) => {
-                out.extend((input.long()? as f32).to_le_bytes())
+                out.extend((input.long()? as f32).to_le_bytes());
             }
             (Kind::Int | Kind::Long, Kind::Double) => {
-                out.extend((input.long()? as f64).to_le_bytes())
+                out.extend((input.long()? as f64).to_le_bytes());
             }
             (Kind::Int | Kind::Long, _) => write_long(input.long()?, out),
             (Kind::Float, Kind::Double) => out.extend(f64::from(input.float()?).to_le_bytes()),
@@ -139,10 +145,8 @@ impl<'a> Resolver<'a> {
                 let find = |symbol: &String| symbols.iter().position(|known| known == symbol);
                 let unknown =
                     || Error::invalid_record(format_args!("the reader's enum lacks `{symbol}`"));
-                write_count(
-                    find(symbol).or_else(|| find(default.as_ref()?)).ok_or_else(unknown)?,
-                    out,
-                );
+                let index = find(symbol).or_else(|| find(default.as_ref()?)).ok_or_else(unknown)?;
+                write_count(index, out);
             }
             (Kind::Array(from_item), Kind::Array(to_item))
             | (Kind::Map(from_item), Kind::Map(to_item)) => {
@@ -156,8 +160,11 @@ impl<'a> Resolver<'a> {
                     self.convert(&writer[*from_item], &reader[*to_item], input)
                         .map_err(|error| error.in_item(index))
                 })?;
+
                 insert_counts(&[count], start, &mut self.out);
-                self.out.extend((count > 0).then_some(0));
+                if count > 0 {
+                    self.out.push(END_OF_BLOCKS);
+                }
             }
             (Kind::Record(from), Kind::Record(to)) => {
                 input.nested(from.len(), |input| self.convert_record(from, to, input))?;
@@ -180,6 +187,7 @@ impl<'a> Resolver<'a> {
         let reader = self.reader;
         let record = *input;
         let first = self.fields.len();
+
         let common = from.iter().zip(to).take_while(|(from, to)| from.name == to.name).count();
         for (index, field) in from.iter().enumerate() {
             self.fields.push(WrittenField {
@@ -193,15 +201,15 @@ impl<'a> Resolver<'a> {
             };
             result.map_err(|error| error.in_field(&field.name))?;
         }
+
         for (position, field) in to.iter().enumerate().skip(common) {
             let find = |name: &String| match from.get(position) {
                 Some(written) if written.name == *name => Some(position),
                 _ => from.iter().position(|written| written.name == *name),
             };
-            let result = match (
-                find(&field.name).or_else(|| field.aliases.iter().find_map(find)),
-                &field.default,
-            ) {
+            let written_index = find(&field.name).or_else(|| field.aliases.iter().find_map(find));
+
+            let result = match (written_index, &field.default) {
                 (Some(index), _) => {
                     let mut input = record;
                     input.rest = &record.rest[self.fields[first + index].start..];
@@ -220,7 +228,9 @@ impl<'a> Resolver<'a> {
             };
             result.map_err(|error| error.in_field(&field.name))?;
         }
-        match self.fields.drain(first..).position(|field| !field.is_used) {
+
+        let first_unused = self.fields.drain(first..).position(|field| !field.is_used);
+        match first_unused {
             Some(index) if self.loss == Loss::Refused => {
                 Err(Error::invalid_record("the schema has no such field")
                     .in_field(&from[index].name))

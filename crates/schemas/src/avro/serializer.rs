@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use serde::ser::{self, Serialize, Serializer};
 use serde_json::Value;
 
-use super::binary::{Input, insert_counts, write_bytes, write_count, write_long};
+use super::binary::{END_OF_BLOCKS, Input, insert_counts, write_bytes, write_count, write_long};
 use super::json::Encoder;
 use super::matching::RustType;
 use super::nodes::{Field, Kind, Node, Nodes, Type};
@@ -18,7 +18,11 @@ static KEY: Node = Node::unnamed(Kind::String);
 static BYTE: Node = Node::unnamed(Kind::Fixed(1));
 
 /// The names of a Rust enum and of one of its variants.
-pub(super) type Variant = (Name, Name);
+#[derive(Clone, Copy)]
+pub(super) struct Variant {
+    rust_enum: Name,
+    name: Name,
+}
 
 pub(super) struct OwnSchema<'a> {
     pub(super) nodes: &'a Nodes,
@@ -32,14 +36,14 @@ impl OwnSchema<'_> {
     /// `Cents(i64)` and `Points(i64)` both match `long`, and no reader could tell them apart. Serde
     /// shows a serializer only the variant at hand, so the conflict cannot be seen until the second
     /// one arrives.
-    fn check_only_variant(&self, node: &Node, (rust_enum, variant): Variant) -> Result<()> {
+    fn check_only_variant(&self, node: &Node, variant: Variant) -> Result<()> {
         let Some(index) = self.nodes.all.element_offset(node) else { return Ok(()) };
-        let (first_enum, first) = *self.first_variants[index].get_or_init(|| (rust_enum, variant));
-        if first != variant && first_enum == rust_enum {
+
+        let first = self.first_variants[index].get_or_init(|| variant);
+        if first.name != variant.name && first.rust_enum == variant.rust_enum {
             return Err(Error::invalid_record(format_args!(
-                "the Rust variants {first} and {variant} both match {}: give each a branch of its \
-                 own",
-                node.name
+                "the Rust variants {} and {} both match {}: give each a branch of its own",
+                first.name, variant.name, node.name
             )));
         }
         Ok(())
@@ -65,8 +69,8 @@ impl<'a> ValueWriter<'a> {
     #[inline]
     fn in_variant(self, rust_enum: Name, variant: Name) -> Result<Self> {
         match self.variant {
-            None => Ok(Self { variant: Some((rust_enum, variant)), ..self }),
-            Some((_, outer)) => Err(Error::invalid_record(format_args!(
+            None => Ok(Self { variant: Some(Variant { rust_enum, name: variant }), ..self }),
+            Some(Variant { name: outer, .. }) => Err(Error::invalid_record(format_args!(
                 "the Rust variant {outer} contains the variant {variant}, but Avro has no union \
                  within a union"
             ))),
@@ -75,7 +79,7 @@ impl<'a> ValueWriter<'a> {
 
     #[inline]
     fn rust_type(&self, avro: Option<Type>, name: Name) -> RustType {
-        RustType { variant: self.variant.map(|(_, variant)| variant), name: Some(name), avro }
+        RustType { variant: self.variant.map(|variant| variant.name), name: Some(name), avro }
     }
 
     /// Returns the type to write. In a union, it selects the branch and writes its index.
@@ -92,6 +96,7 @@ impl<'a> ValueWriter<'a> {
         if !self.enter_branch(&rust)? && rust.write_fit(self.node).is_none() {
             return Err(self.mismatch(name));
         }
+
         let Some(variant) = self.variant else { return Ok(()) };
         rust.check_variant(self.node)?;
         self.schema.check_only_variant(self.node, variant)
@@ -104,6 +109,7 @@ impl<'a> ValueWriter<'a> {
         let Some((index, node)) = rust.find_branch(self.schema.nodes, branches)? else {
             return Ok(false);
         };
+
         write_count(index, self.out);
         self.node = node;
         Ok(true)
@@ -126,10 +132,10 @@ impl<'a> ValueWriter<'a> {
             Kind::Int if i32::try_from(number).is_ok() => write_long(number as i64, self.out),
             Kind::Long if i64::try_from(number).is_ok() => write_long(number as i64, self.out),
             Kind::Float if number as f32 as i128 == number => {
-                self.out.extend((number as f32).to_le_bytes())
+                self.out.extend((number as f32).to_le_bytes());
             }
             Kind::Double if number as f64 as i128 == number => {
-                self.out.extend((number as f64).to_le_bytes())
+                self.out.extend((number as f64).to_le_bytes());
             }
             _ if ptr::eq(self.node, &raw const BYTE) => {
                 let too_large =
@@ -145,6 +151,7 @@ impl<'a> ValueWriter<'a> {
         let Kind::Enum { symbols, .. } = self.select(Type::Enum, name)? else {
             return Err(self.mismatch(name));
         };
+
         let index = symbols.iter().position(|known| known == symbol);
         let unknown =
             || Error::invalid_record(format_args!("the enum {} lacks `{symbol}`", self.node.name));
@@ -163,6 +170,7 @@ impl<'a> ValueWriter<'a> {
             }
             _ => return Err(self.mismatch(name)),
         };
+
         Ok(Members {
             schema: self.schema,
             node: self.node,
@@ -203,8 +211,14 @@ impl<'a> Serializer for ValueWriter<'a> {
     type SerializeStructVariant = Members<'a>;
 
     write_integers! {
-        serialize_i8(i8) as Int, serialize_i16(i16) as Int, serialize_i32(i32) as Int, serialize_i64(i64) as Long,
-        serialize_u8(u8) as Int, serialize_u16(u16) as Int, serialize_u32(u32) as Long, serialize_u64(u64) as Long,
+        serialize_i8(i8) as Int,
+        serialize_i16(i16) as Int,
+        serialize_i32(i32) as Int,
+        serialize_i64(i64) as Long,
+        serialize_u8(u8) as Int,
+        serialize_u16(u16) as Int,
+        serialize_u32(u32) as Long,
+        serialize_u64(u64) as Long,
     }
 
     fn serialize_bool(mut self, value: bool) -> Result<()> {
@@ -283,6 +297,7 @@ impl<'a> Serializer for ValueWriter<'a> {
             write_count(1 - null, self.out);
             self.node = &nodes[branches[1 - null]];
         }
+
         value.serialize(Self { is_in_some: true, ..self })
     }
 
@@ -305,6 +320,7 @@ impl<'a> Serializer for ValueWriter<'a> {
         {
             return self.write_symbol(name, variant);
         }
+
         self = self.in_variant(name, variant)?;
         self.enter(None, name)?;
         if self.node.type_of() == Type::Null {
@@ -327,6 +343,7 @@ impl<'a> Serializer for ValueWriter<'a> {
             }
             return value.serialize(self);
         }
+
         let mut record = self.begin(Type::Record, name)?;
         record.write_next(value)?;
         record.finish()
@@ -430,11 +447,15 @@ impl Members<'_> {
     #[inline]
     fn write_field<T: Serialize + ?Sized>(&mut self, index: usize, value: &T) -> Result<()> {
         let field = self.fields.get(index).ok_or_else(too_many_fields)?;
+
         let start = self.out.len();
         let writer = ValueWriter::new(self.schema, &self.schema.nodes[field.node], self.out);
         value.serialize(writer).map_err(|error| error.in_field(&field.name))?;
-        if index == self.count && start == self.start {
-            (self.count, self.start) = (index + 1, self.out.len());
+
+        let is_in_order = index == self.count && start == self.start;
+        if is_in_order {
+            self.count = index + 1;
+            self.start = self.out.len();
         } else {
             insert_counts(&[index, self.out.len() - start], start, self.out);
         }
@@ -459,8 +480,9 @@ impl Members<'_> {
             Kind::Fixed(_) => check_length(self.node, self.count),
             _ => {
                 insert_counts(&[self.count], self.start, self.out);
-                self.out
-                    .extend((self.count > 0 && self.node.type_of() != Type::Bytes).then_some(0));
+                if self.count > 0 && self.node.type_of() != Type::Bytes {
+                    self.out.push(END_OF_BLOCKS);
+                }
                 check_length(self.node, self.count)
             }
         }
@@ -472,10 +494,11 @@ impl Members<'_> {
         let nodes = self.schema.nodes;
         let end = self.out.len();
         let mut used_bytes = 0;
+
         'fields: for (index, field) in self.fields.iter().enumerate().skip(self.count) {
             let mut parked = Input::new(&self.out[self.start..end], false);
             while let left @ 1.. = parked.rest.len() {
-                let parked_index = parked.choice(self.fields)?.0;
+                let (parked_index, _) = parked.choice(self.fields)?;
                 let length = parked.bytes()?.len();
                 if parked_index == index {
                     let field_end = end - parked.rest.len();
@@ -484,6 +507,7 @@ impl Members<'_> {
                     continue 'fields;
                 }
             }
+
             if self.is_flattened {
                 check_skipped(field)?;
             }
@@ -491,6 +515,7 @@ impl Members<'_> {
                 .encode_missing(field, self.out)
                 .map_err(|error| error.in_field(&field.name))?;
         }
+
         self.out.drain(self.start..end);
         if used_bytes == end - self.start { Ok(()) } else { Err(too_many_fields()) }
     }
@@ -503,6 +528,7 @@ fn check_skipped(field: &Field) -> Result<()> {
     if matches!(field.default, None | Some(Value::Null)) {
         return Ok(());
     }
+
     let problem = "the schema's default could replace its value: write this field, without \
         `skip_serializing_if`";
     Err(Error::invalid_record(problem).in_field(&field.name))
@@ -520,6 +546,7 @@ fn check_length(node: &Node, length: usize) -> Result<()> {
         // Java cannot read a decimal without bytes.
         _ => length > 0 || node.logical.is_none(),
     };
+
     if fits {
         Ok(())
     } else {
@@ -539,7 +566,8 @@ macro_rules! write_members {
             }
 
             $(fn skip_field(&mut self, $name: Name) -> Result<()> {
-                Field::position(self.fields, $name).map_or(Ok(()), |index| check_skipped(&self.fields[index]))
+                Field::position(self.fields, $name)
+                    .map_or(Ok(()), |index| check_skipped(&self.fields[index]))
             })?
 
             #[inline]
@@ -567,6 +595,7 @@ impl ser::SerializeMap for Members<'_> {
         let start = self.out.len();
         key.serialize(ValueWriter::new(self.schema, &KEY, self.out))
             .map_err(|_| Error::invalid_record("the keys of a map must be strings"))?;
+
         if self.item.is_none() {
             self.keyed_field = self.find_field(Input::new(&self.out[start..], false).string()?)?;
             self.out.truncate(start);

@@ -21,10 +21,18 @@ use super::nodes::Type;
 use crate::error::{Error, Result};
 
 thread_local! {
-    /// The enums that this thread has probed. The key is the address of the list of variant names,
-    /// together with the name of the type, because all instances of a generic enum share that list.
-    static ENUMS: RefCell<BTreeMap<(usize, &'static str), Rc<RustEnum>>> = const { RefCell::new(BTreeMap::new()) };
+    /// The enums that this thread has probed.
+    static ENUMS: RefCell<BTreeMap<EnumKey, Rc<RustEnum>>> =
+        const { RefCell::new(BTreeMap::new()) };
     static PROBES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Identifies a Rust enum. The address of its list of variant names is not enough, because all
+/// instances of a generic enum share that list.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct EnumKey {
+    names_address: usize,
+    type_name: &'static str,
 }
 
 #[derive(Clone, Default)]
@@ -52,11 +60,12 @@ pub(super) fn inspect<'de, V: Visitor<'de>>(
     names: &'static [&'static str],
     visitor: V,
 ) -> Result<(Rc<RustEnum>, V)> {
-    let key = (names.as_ptr().addr(), type_name::<V::Value>());
+    let key = EnumKey { names_address: names.as_ptr().addr(), type_name: type_name::<V::Value>() };
     let mut known = ENUMS.with_borrow(|enums| enums.get(&key).cloned()).unwrap_or_default();
     if known.has_catch_all.is_some() {
         return Ok((known, visitor));
     }
+
     let mut found =
         RustType { variant: names.get(known.variants.len()).copied(), ..RustType::default() };
     let is_accepted = visitor.visit_enum(Probe(&mut found)).is_ok();
@@ -64,6 +73,7 @@ pub(super) fn inspect<'de, V: Visitor<'de>>(
         Some(_) => Rc::make_mut(&mut known).variants.push(found),
         None => Rc::make_mut(&mut known).has_catch_all = Some(is_accepted),
     }
+
     ENUMS.with_borrow_mut(|enums| enums.insert(key, known));
     PROBES.set(PROBES.get() + 1);
     Err(probed())
@@ -88,12 +98,9 @@ impl<'de> EnumAccess<'de> for Probe<'_> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self)> {
-        Ok((
-            seed.deserialize(StrDeserializer::<Error>::new(
-                self.0.variant.unwrap_or("no such variant"),
-            ))?,
-            self,
-        ))
+        let name = self.0.variant.unwrap_or("no such variant");
+        let variant = seed.deserialize(StrDeserializer::<Error>::new(name))?;
+        Ok((variant, self))
     }
 }
 
