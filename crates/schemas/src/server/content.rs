@@ -1,4 +1,5 @@
-//! [`Content`]: a schema as requests, responses and `_schemas` have it, and what makes two of them the same.
+//! [`Content`]: a schema as requests, responses and `_schemas` have it, and what makes two of them
+//! the same.
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
@@ -43,16 +44,19 @@ impl Content {
             None => serde_json::from_str(&self.format().standard_text(&self.schema))
                 .unwrap_or_else(|_| Value::from(&*self.schema)),
         };
+
         // A schema that another program wrote to `_schemas` has not been checked against the
         // limits.
         if self.format() == Format::Avro && self.schema.len() <= SCHEMA_BYTES_MAX {
             canonicalize_avro(&mut text, "");
         }
+
         let mut references: Vec<_> =
             self.references.iter().map(|to| (&to.name, &to.subject, to.version)).collect();
         references.sort();
         let mut all = json!([self.format(), text, references, self.metadata, self.rule_set]);
         all.sort_all_objects();
+
         let mut hex: String = Sha256::digest(all.to_string())[..16]
             .iter()
             .map(|byte| format!("{byte:02x}"))
@@ -66,15 +70,18 @@ impl Content {
 
 /// Gives all names their namespace, and all primitive types their short form.
 fn canonicalize_avro(schema: &mut Value, namespace: &str) {
-    let qualify =
-        |name: &str, namespace: &str| match name.contains('.') || PRIMITIVES.contains(&name) {
-            true => name.to_owned(),
-            false => format!("{namespace:.NAME_BYTES_MAX$}.{name}"),
-        };
+    let qualify = |name: &str, namespace: &str| {
+        if name.contains('.') || PRIMITIVES.contains(&name) {
+            name.to_owned()
+        } else {
+            format!("{namespace:.NAME_BYTES_MAX$}.{name}")
+        }
+    };
+
     match schema {
         Value::String(name) => *name = qualify(name, namespace),
         Value::Array(branches) => {
-            branches.iter_mut().for_each(|branch| canonicalize_avro(branch, namespace))
+            branches.iter_mut().for_each(|branch| canonicalize_avro(branch, namespace));
         }
         Value::Object(object) if object.len() == 1 && object.contains_key("type") => {
             *schema = schema["type"].take();
@@ -82,10 +89,8 @@ fn canonicalize_avro(schema: &mut Value, namespace: &str) {
         }
         Value::Object(object) => {
             let mut namespace = namespace.to_owned();
-            if matches!(
-                object.get("type").and_then(Value::as_str),
-                Some("record" | "error" | "enum" | "fixed")
-            ) {
+            let keyword = object.get("type").and_then(Value::as_str);
+            if matches!(keyword, Some("record" | "error" | "enum" | "fixed")) {
                 let declared = object.remove("namespace");
                 let name = object.get("name").and_then(Value::as_str).unwrap_or_default();
                 let name =
@@ -93,6 +98,7 @@ fn canonicalize_avro(schema: &mut Value, namespace: &str) {
                 name.rsplit_once('.').unwrap_or_default().0.clone_into(&mut namespace);
                 object.insert("name".to_owned(), name.into());
             }
+
             for (key, value) in object {
                 match (key.as_str(), value) {
                     ("items" | "values", inner) => canonicalize_avro(inner, &namespace),

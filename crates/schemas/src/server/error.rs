@@ -1,5 +1,5 @@
-//! [`ApiError`]: the error responses. Clients match on the codes, and some on the first words, so both are the same as in Confluent's
-//! registry.
+//! [`ApiError`]: the error responses. Clients match on the codes, and some on the first words, so
+//! both are the same as in Confluent's registry.
 
 use std::fmt::Display;
 

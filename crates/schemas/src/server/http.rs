@@ -51,6 +51,19 @@ struct Server {
     private_host: Option<String>,
 }
 
+struct OpenConnection {
+    task: AbortHandle,
+    /// Each request holds another reference while it is handled, which shows that the connection is
+    /// busy.
+    mark: Arc<()>,
+}
+
+impl OpenConnection {
+    fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.mark) == 1
+    }
+}
+
 /// Serves connections until it is dropped.
 pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
     let private_host =
@@ -60,24 +73,24 @@ pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
         memory: Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)),
         private_host,
     });
-    // Each connection has a reference-counted marker. The count is higher while a request is
-    // handled, which shows that the connection is busy.
+
     let mut connections = JoinSet::new();
-    let mut oldest_first = VecDeque::<(AbortHandle, Arc<()>)>::new();
+    let mut oldest_first = VecDeque::<OpenConnection>::new();
     loop {
         let Ok(stream) = listener.accept().await else {
             sleep(ACCEPT_BACKOFF).await;
             continue;
         };
+
         while connections.try_join_next().is_some() {}
-        oldest_first.retain(|(connection, _)| !connection.is_finished());
+        oldest_first.retain(|connection| !connection.task.is_finished());
         if oldest_first.len() == MAX_CONNECTIONS {
-            let idle = oldest_first.iter().position(|(_, mark)| Arc::strong_count(mark) == 1);
-            oldest_first
-                .remove(idle.unwrap_or(0))
-                .iter()
-                .for_each(|(connection, _)| connection.abort());
+            let idle = oldest_first.iter().position(OpenConnection::is_idle);
+            if let Some(evicted) = oldest_first.remove(idle.unwrap_or(0)) {
+                evicted.task.abort();
+            }
         }
+
         let server = Arc::clone(&server);
         let mark = Arc::new(());
         let weak_mark = Arc::downgrade(&mark);
@@ -89,12 +102,13 @@ pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
                 Ok::<_, Infallible>(server.respond(request).await)
             }
         });
+
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(READ_TIMEOUT)
             .max_buf_size(MAX_HEAD_BYTES)
             .serve_connection(TokioIo::new(stream), service);
-        oldest_first.push_back((connections.spawn(connection), mark));
+        oldest_first.push_back(OpenConnection { task: connections.spawn(connection), mark });
     }
 }
 
@@ -117,6 +131,7 @@ impl Server {
             .iter()
             .find(|name| accepted.contains(**name))
             .unwrap_or(&MEDIA_TYPES[0]);
+
         let (status, body) = match self.handle(request).await {
             Ok(body) => (200, Bytes::from_owner(body)),
             Err(error) => (
@@ -124,6 +139,7 @@ impl Server {
                 json!({ "error_code": error.code, "message": error.message }).to_string().into(),
             ),
         };
+
         let mut response = Response::new(Full::new(body));
         *response.status_mut() =
             StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -135,19 +151,21 @@ impl Server {
         let mut memory = self.reserve(0)?;
         let body = timeout(READ_TIMEOUT, self.read_body(request.body_mut(), &mut memory)).await;
         let body = body.map_err(|_| ApiError::new(408, "timed out waiting for the body"))??;
+
         self.check_host(header(&request, &HOST))?;
         let media_type =
             header(&request, &CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
         let is_from_browser = request.headers().contains_key("origin");
-        if !body.is_empty()
-            && !MEDIA_TYPES.iter().any(|name| name.eq_ignore_ascii_case(media_type))
-            && (is_from_browser || !media_type.is_empty())
-        {
+        let is_accepted_type = MEDIA_TYPES.iter().any(|name| name.eq_ignore_ascii_case(media_type));
+        // A web page can send a body without a content type, so only other clients may omit it.
+        let may_omit_type = media_type.is_empty() && !is_from_browser;
+        if !body.is_empty() && !is_accepted_type && !may_omit_type {
             return Err(ApiError::new(
                 415,
                 "HTTP 415 Unsupported Media Type: send Content-Type: application/json",
             ));
         }
+
         let uri = request.uri();
         let path = uri.path().strip_prefix('/').unwrap_or_default();
         let path = path.strip_suffix('/').unwrap_or(path).split('/').filter(|_| !path.is_empty());
@@ -161,6 +179,7 @@ impl Server {
                 .collect::<ApiResult<_>>()?,
             body,
         };
+
         let text = self.store.handle(request).await?;
         Ok(CountedBody { _memory: self.reserve(text.len())?, text })
     }
@@ -180,6 +199,7 @@ impl Server {
                     format!("the body has more than {} MiB", MAX_BODY_BYTES >> 20),
                 ));
             }
+
             memory.merge(self.reserve(chunk.len())?);
             bytes.extend_from_slice(&chunk);
         }
@@ -202,6 +222,7 @@ impl Server {
         if is_local || self.private_host.as_ref().is_none_or(|own| own.eq_ignore_ascii_case(host)) {
             return Ok(());
         }
+
         Err(ApiError::new(421, "use localhost or an IP address as the host"))
     }
 }

@@ -22,26 +22,29 @@ pub(super) fn print(file: &FileDescriptor) -> String {
         printer.line(&format!("package {};", file.package_name()));
     }
     printer.end_section();
+
     let proto = file.file_descriptor_proto();
     for (index, name) in (0..).zip(&proto.dependency) {
-        let kind = match (
-            proto.public_dependency.contains(&index),
-            proto.weak_dependency.contains(&index),
-        ) {
-            (true, _) => "public ",
-            (_, true) => "weak ",
-            _ => "",
+        let kind = if proto.public_dependency.contains(&index) {
+            "public "
+        } else if proto.weak_dependency.contains(&index) {
+            "weak "
+        } else {
+            ""
         };
         printer.line(&format!("import {kind}{};", quote(name)));
     }
     printer.end_section();
+
     printer.options(&file.options());
     printer.end_section();
+
     let mut scope = Scope::new(file.messages(), file.extensions().map(AnyField::from));
     printer.rest_of_scope(&mut scope, file.extensions(), file.enums());
     for service in file.services() {
         printer.service(&service);
     }
+
     format!("{}\n", printer.out.trim_end())
 }
 
@@ -129,11 +132,12 @@ impl Printer {
         if field.is_some() && last.is_none_or(|last| !scope.messages.contains(last)) {
             return;
         }
+
         while let Some(message) = scope.messages.pop_front().filter(|message| Some(message) != last)
         {
             if !scope.of_fields.contains(message.name()) {
                 self.block(&format!("message {}", message.name()), |printer| {
-                    printer.body(&message)
+                    printer.body(&message);
                 });
             }
         }
@@ -151,6 +155,7 @@ impl Printer {
             self.messages_before(scope, Some(&field));
             self.block(&head, |printer| printer.field(&field));
         }
+
         self.messages_before(scope, None);
         for descriptor in enums {
             self.enumeration(&descriptor);
@@ -159,17 +164,20 @@ impl Printer {
 
     fn body(&mut self, message: &MessageDescriptor) {
         self.options(&message.options());
+
         let inclusive =
             |range: std::ops::Range<u32>| i64::from(range.start)..=i64::from(range.end) - 1;
         self.reserved(message.reserved_ranges().map(inclusive), message.reserved_names());
         for range in message.extension_ranges() {
             self.line(&format!("extensions {};", range_text(&inclusive(range))));
         }
+
         let extensions = message.child_extensions().map(AnyField::from);
         let mut scope = Scope::new(
             message.child_messages(),
             message.fields().map(AnyField::from).chain(extensions),
         );
+
         let declared = message.descriptor_proto().field.iter();
         for field in declared.filter_map(|field| message.get_field_by_name(field.name())) {
             match field.containing_oneof().filter(|oneof| !oneof.is_synthetic()) {
@@ -178,11 +186,12 @@ impl Printer {
                     self.messages_before(&mut scope, Some(&field));
                     self.field(&field);
                 }
+                // The whole oneof is printed in the place of its first member.
                 Some(oneof) if oneof.fields().next() == Some(field) => {
                     let members: Vec<_> = oneof.fields().map(AnyField::from).collect();
-                    members
-                        .iter()
-                        .for_each(|member| self.messages_before(&mut scope, Some(member)));
+                    for member in &members {
+                        self.messages_before(&mut scope, Some(member));
+                    }
                     self.block(&format!("oneof {}", oneof.name()), |printer| {
                         printer.options(&oneof.options());
                         members.iter().for_each(|member| printer.field(member));
@@ -191,6 +200,7 @@ impl Printer {
                 Some(_) => {}
             }
         }
+
         self.rest_of_scope(&mut scope, message.child_extensions(), message.child_enums());
     }
 
@@ -204,17 +214,21 @@ impl Printer {
             Label::Optional if self.is_proto3 || proto.oneof_index.is_some() => "",
             Label::Optional => "optional ",
         };
+
         let default = proto.default_value.as_ref().map(|value| match kind {
             Kind::String => format!("default = {}", quote(value)),
             // A descriptor stores a default of the type bytes already escaped.
             Kind::Bytes => format!(r#"default = "{value}""#),
             _ => format!("default = {value}"),
         });
-        let json_name =
-            proto.json_name.as_ref().filter(|name| **name != default_json_name(proto.name()));
-        let json_name = json_name.filter(|_| proto.extendee.is_none());
-        let json_name = json_name.map(|name| format!("json_name = {}", quote(name)));
+        let json_name = match &proto.json_name {
+            Some(name) if *name != default_json_name(proto.name()) && proto.extendee.is_none() => {
+                Some(format!("json_name = {}", quote(name)))
+            }
+            _ => None,
+        };
         let options = in_brackets(default.into_iter().chain(json_name).chain(assignments(options)));
+
         let name = proto.name();
         let number = proto.number();
         let type_name = match field.own_message() {
@@ -229,6 +243,7 @@ impl Printer {
             }
             None => type_name(kind),
         };
+
         self.line(&format!("{label}{type_name} {name} = {number}{options};"));
     }
 
@@ -238,6 +253,7 @@ impl Printer {
             let ranges = descriptor.reserved_ranges();
             let ranges = ranges.map(|range| i64::from(*range.start())..=i64::from(*range.end()));
             printer.reserved(ranges, descriptor.reserved_names());
+
             // The first one is the default, so their order must stay.
             let declared = descriptor.enum_descriptor_proto().value.iter();
             for value in declared.filter_map(|value| descriptor.get_value_by_name(value.name())) {
@@ -291,7 +307,8 @@ fn assignments(options: &DynamicMessage) -> Vec<String> {
         .map(|(field, value)| (format!("(.{})", field.full_name()), field.kind(), value));
     let mut all: Vec<_> =
         standard.chain(custom).filter(|(name, ..)| name != "uninterpreted_option").collect();
-    all.sort_by(|a, b| a.0.cmp(&b.0));
+    all.sort_by(|(a, ..), (b, ..)| a.cmp(b));
+
     let mut assignments = Vec::new();
     for (name, kind, value) in all {
         for item in value.as_list().unwrap_or(std::slice::from_ref(value)) {
@@ -322,10 +339,8 @@ fn constant(value: &Value, kind: &Kind) -> String {
             format!("{{ {} }}", fields.join(", "))
         }
         (Value::List(items), _) => {
-            format!(
-                "[{}]",
-                items.iter().map(|item| constant(item, kind)).collect::<Vec<_>>().join(", ")
-            )
+            let items: Vec<_> = items.iter().map(|item| constant(item, kind)).collect();
+            format!("[{}]", items.join(", "))
         }
         (Value::Map(map), Kind::Message(entry)) => {
             let kind = entry.map_entry_value_field().kind();

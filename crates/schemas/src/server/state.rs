@@ -1,4 +1,5 @@
-//! [`State`]: the content of the registry. It changes only by the records of `_schemas`, which have the format of Confluent's registry.
+//! [`State`]: the content of the registry. It changes only by the records of `_schemas`, which have
+//! the format of Confluent's registry.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
@@ -59,6 +60,7 @@ impl Key {
             key: &'a Key,
             magic: u8,
         }
+
         let key = serde_json::to_vec(&WithMagic {
             key: self,
             magic: matches!(self, Self::Schema { .. }).into(),
@@ -74,7 +76,7 @@ pub(super) struct Entry {
     pub(super) subject: String,
     pub(super) version: i32,
     pub(super) id: i32,
-    /// Older registries have not written it.
+    /// Older versions of Confluent's registry do not write it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) guid: Option<String>,
     #[serde(flatten)]
@@ -122,11 +124,13 @@ impl State {
     ) -> Result<(), Box<dyn std::error::Error>> {
         let size = key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD;
         let key = serde_json::from_slice(key)?;
+
         // Our own writes stop at `MAX_STATE_BYTES`, but another program can write any amount to the
         // topic. This second limit protects the memory.
         if value.is_some() && self.bytes + size > 2 * MAX_STATE_BYTES {
             return Err("the registry is full".into());
         }
+
         match (&key, value) {
             (Key::Schema { subject, version }, Some(value)) => {
                 let entry: Entry = serde_json::from_slice(value)?;
@@ -174,6 +178,7 @@ impl State {
                 return Ok(());
             }
         }
+
         self.bytes = self.bytes + size - self.sizes.insert(key, size).unwrap_or(0);
         Ok(())
     }
@@ -181,6 +186,7 @@ impl State {
     fn remove(&mut self, key: &Key) {
         self.bytes -= self.sizes.remove(key).unwrap_or(0);
         self.settings.remove(key);
+
         if let Key::Schema { subject, version } = key
             && let Some(versions) = self.subjects.get_mut(subject)
         {
@@ -227,6 +233,7 @@ impl State {
                 "its references have more than {SCHEMA_BYTES_MAX} bytes"
             )));
         }
+
         let texts: Vec<_> = found
             .iter()
             .map(|(name, entry)| ((*name).to_owned(), entry.content.schema.clone()))
@@ -249,6 +256,7 @@ impl State {
             if seen.len() == REFERENCES_MAX {
                 return Err(too_many_references().into());
             }
+
             seen.push(name);
             let entry = self.subjects.get(subject).and_then(|versions| versions.get(version));
             let entry = entry.ok_or_else(|| unknown_reference(subject, *version))?;
@@ -262,9 +270,12 @@ impl State {
     /// must be parsed together with the schemas that it imports.
     pub(super) fn fingerprint<'a>(&self, entry: &'a Entry) -> &'a str {
         entry.fingerprint.get_or_init(|| {
-            let parsed = (entry.content.format() == Format::Protobuf)
-                .then(|| self.parse(&entry.content).ok());
-            entry.content.fingerprint(parsed.flatten().as_ref().and_then(printed).as_deref())
+            let parsed = if entry.content.format() == Format::Protobuf {
+                self.parse(&entry.content).ok()
+            } else {
+                None
+            };
+            entry.content.fingerprint(parsed.as_ref().and_then(printed).as_deref())
         })
     }
 

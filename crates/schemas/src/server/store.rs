@@ -1,4 +1,5 @@
-//! [`Store`]: keeps the state equal to the topic `_schemas`, and writes the changes of requests into it.
+//! [`Store`]: keeps the state equal to the topic `_schemas`, and writes the changes of requests
+//! into it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +34,20 @@ pub(super) struct Store {
 #[derive(Default)]
 struct View {
     state: State,
-    /// The id of the topic, and the offset up to which the state has its records.
-    position: Option<(String, i64)>,
+    position: Option<Position>,
+}
+
+/// How far the state has applied the records of the topic.
+#[derive(Clone, PartialEq, Eq)]
+struct Position {
+    topic_id: String,
+    next_offset: i64,
+}
+
+/// The outcome of a request, and the position of the state that it is based on.
+struct Planned {
+    outcome: Outcome,
+    position: Option<Position>,
 }
 
 impl Store {
@@ -42,6 +55,7 @@ impl Store {
         logs.ensure_topic(TOPIC, &TOPIC_SETTINGS).await?;
         let threads = Arc::new(Semaphore::new(MAX_BUSY_THREADS));
         let store = Self { logs, view: Arc::default(), has_open_write: Mutex::new(false), threads };
+
         // Write a no-op, to settle any write that an earlier registry left unfinished.
         store.write(&[Key::Noop { subject: None }.record(None)]).await?;
         Ok(store)
@@ -51,9 +65,10 @@ impl Store {
     pub(super) async fn handle(&self, request: ApiRequest) -> ApiResult<String> {
         let request = Arc::new(request);
         let planned = self.plan(&request).await?;
-        if planned.0.records.is_empty() {
-            return Ok(planned.0.body);
+        if planned.outcome.records.is_empty() {
+            return Ok(planned.outcome.body);
         }
+
         timeout(WRITE_TIMEOUT, self.change(&request, planned)).await.unwrap_or_else(|_| {
             let reason = format!(
                 "timed out after {WRITE_TIMEOUT:?} waiting for a leader of {TOPIC} with enough \
@@ -66,16 +81,21 @@ impl Store {
     async fn change(&self, request: &Arc<ApiRequest>, planned: Planned) -> ApiResult<String> {
         let mut has_open_write = self.has_open_write.lock().await;
         self.logs.ensure_topic(TOPIC, &TOPIC_SETTINGS).await.map_err(store_error)?;
+
         if *has_open_write {
             // Once this no-op is written, an earlier write with an unknown outcome has either
             // appeared or never will. Without that, two schemas could get the same id.
             self.write(&[Key::Noop { subject: None }.record(None)]).await.map_err(store_error)?;
             *has_open_write = false;
         }
+
+        // Another change may have come between the plan and the lock. Then the request is planned
+        // again.
         self.catch_up().await.map_err(store_error)?;
-        let is_current = self.view.read().await.position == planned.1;
-        let (Outcome { body, records }, _) =
-            if is_current { planned } else { self.plan(request).await? };
+        let is_current = self.view.read().await.position == planned.position;
+        let Outcome { body, records } =
+            if is_current { planned.outcome } else { self.plan(request).await?.outcome };
+
         if !records.is_empty() {
             *has_open_write = true;
             self.write(&records).await.map_err(store_error)?;
@@ -93,6 +113,7 @@ impl Store {
         } else if self.logs.has_leader(TOPIC) {
             self.catch_up().await.map_err(store_error)?;
         }
+
         let permit = Arc::clone(&self.threads).acquire_owned().await;
         let view = Arc::clone(&self.view).read_owned().await;
         let request = Arc::clone(request);
@@ -107,7 +128,7 @@ impl Store {
                 );
                 return Err(ApiError::new(507, reason));
             }
-            Ok((outcome, view.position.clone()))
+            Ok(Planned { outcome, position: view.position.clone() })
         });
         planned.await.unwrap_or_else(|error| Err(ApiError::new(500, error)))
     }
@@ -127,35 +148,38 @@ impl Store {
             let known = self.view.read().await.position.clone();
             let (id, end) = self.logs.end(TOPIC).await?;
             let from = match &known {
-                Some((known_id, next)) if *known_id == id && *next == end => return Ok(()),
-                Some((known_id, next)) if *known_id == id && *next < end => *next,
+                Some(known) if known.topic_id == id && known.next_offset == end => return Ok(()),
+                Some(known) if known.topic_id == id && known.next_offset < end => known.next_offset,
                 // The topic is new, or an unclean election has truncated it.
                 _ => 0,
             };
+
             let records = self.logs.read(TOPIC, from).await?;
             let mut view = self.view.write().await;
             if view.position != known {
+                // Another request has applied records in the meantime.
                 continue;
             }
+
             if from == 0 {
                 view.state.clear();
             }
             for record in records.iter().filter(|record| record.offset < end) {
-                if let Err(error) = view
-                    .state
-                    .apply(record.key.as_deref().unwrap_or_default(), record.value.as_deref())
-                {
-                    tracing::warn!(%error, offset = record.offset, "the schema registry skips a record of {TOPIC}");
+                let key = record.key.as_deref().unwrap_or_default();
+                if let Err(error) = view.state.apply(key, record.value.as_deref()) {
+                    tracing::warn!(
+                        %error,
+                        offset = record.offset,
+                        "the schema registry skips a record of {TOPIC}"
+                    );
                 }
             }
-            view.position = Some((id, end));
+
+            view.position = Some(Position { topic_id: id, next_offset: end });
             return Ok(());
         }
     }
 }
-
-/// The outcome of a request, and the position of the state that it is based on.
-type Planned = (Outcome, Option<(String, i64)>);
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn store_error(error: ClusterError) -> ApiError {

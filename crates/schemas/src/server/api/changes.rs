@@ -43,21 +43,29 @@ impl<'a> Call<'a> {
         if content.references.len() > REFERENCES_MAX {
             return Err(too_many_references().into());
         }
+
+        // Remove the parts that say nothing, so that equal schemas get the same fingerprint.
         content.schema_type.take_if(|format| *format == Format::Avro);
         for extra in [&mut content.metadata, &mut content.rule_set] {
-            extra.iter_mut().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+            if let Some(fields) = extra {
+                fields.retain(|_, value| !value.is_null());
+            }
             extra.take_if(|fields| fields.is_empty());
         }
+
+        // The version -1 stands for the latest one.
         for reference in content.references.iter_mut().filter(|reference| reference.version == -1) {
             let latest = self.state.versions(&reference.subject, false).pop();
             reference.version =
                 latest.ok_or_else(|| unknown_reference(&reference.subject, -1))?.version;
         }
+
         let mut parsed = self.state.parse(&content)?;
         parsed.check_names()?;
         let printed = printed(&parsed);
         let normalizes = self.flag("normalize")
             || self.config_value(subject, "normalize").is_some_and(|flag| flag == true);
+
         // Like Confluent's registry, this checks the default values of an Avro schema only if the
         // request asks for normalization.
         if (normalizes || content.format() != Format::Avro)
@@ -68,6 +76,7 @@ impl<'a> Call<'a> {
         {
             return Err(error.into());
         }
+
         match &printed {
             None => {
                 let mut compact = Vec::new();
@@ -86,6 +95,7 @@ impl<'a> Call<'a> {
                 parsed = self.state.parse(&content)?;
             }
         }
+
         Ok(Candidate { fingerprint: content.fingerprint(printed.as_deref()), content, parsed })
     }
 
@@ -110,6 +120,7 @@ impl<'a> Call<'a> {
         // Clients send 0 or −1 for none.
         let id = id.filter(|id| *id > 0);
         let version = version.filter(|version| *version > 0);
+
         // Confluent's Python client caches the schema of the response, and its deserializer can
         // read only a descriptor.
         let sent = (content.format() == Format::Protobuf).then(|| content.schema.clone());
@@ -120,6 +131,7 @@ impl<'a> Call<'a> {
             }
             Ok(body)
         };
+
         let candidate = self.candidate(subject, content)?;
         let versions = self.state.versions(subject, false);
         let is_meant = |entry: &Entry| {
@@ -130,12 +142,14 @@ impl<'a> Call<'a> {
         {
             return Ok(Outcome::new(&describe(known)?, []));
         }
+
         self.check_writable(Some(subject))?;
         let is_import = self.mode_of(Some(subject)) == "IMPORT";
         let last = self.state.versions(subject, true).last().map_or(0, |entry| entry.version);
         let next = last
             .checked_add(1)
             .ok_or_else(|| ApiError::not_permitted("the subject has no version left"))?;
+
         match (is_import, id) {
             (true, None) => {
                 return Err(ApiError::not_permitted(format!(
@@ -154,6 +168,7 @@ impl<'a> Call<'a> {
             }
             _ => {}
         }
+
         let reasons = if is_import {
             Vec::new()
         } else {
@@ -167,6 +182,7 @@ impl<'a> Call<'a> {
             );
             return Err(ApiError::new(409, reason));
         }
+
         let entry = self.new_entry(subject, version.unwrap_or(next), id, candidate)?;
         Ok(Outcome::new(&describe(&entry)?, [entry.key().record(Some(json!(entry)))]))
     }
@@ -184,10 +200,12 @@ impl<'a> Call<'a> {
             self.version(&to.subject, &to.version.to_string(), false)
                 .map_err(|_| unknown_reference(&to.subject, to.version))?;
         }
+
         let known = self.state.entries(true).find(|entry| match id {
             Some(id) => entry.id == id,
             None => self.is_same(entry, &candidate),
         });
+
         let subject = subject.to_owned();
         match known {
             Some(known) if self.is_same(known, &candidate) => {
@@ -212,16 +230,19 @@ impl<'a> Call<'a> {
 
     pub(super) fn check(self, subject: &str, version: Option<&str>) -> ApiResult<Value> {
         let request: SchemaRequest = self.body()?;
-        let versions = match version.map(|version| (version, self.version(subject, version, false)))
-        {
+        let versions = match version {
             None => self.state.versions(subject, false),
-            Some((_, Ok(entry))) => vec![entry],
-            Some((version, Err(_))) if is_latest(version) => Vec::new(),
-            Some((version, Err(error))) if error.status() == 404 => {
-                return Err(ApiError::unknown_version(version));
-            }
-            Some((_, Err(error))) => return Err(error),
+            Some(version) => match self.version(subject, version, false) {
+                Ok(entry) => vec![entry],
+                // A new subject has no latest version, so any schema is compatible.
+                Err(_) if is_latest(version) => Vec::new(),
+                Err(error) if error.status() == 404 => {
+                    return Err(ApiError::unknown_version(version));
+                }
+                Err(error) => return Err(error),
+            },
         };
+
         let reasons =
             self.incompatibilities(subject, &self.candidate(subject, request.content)?, &versions)?;
         let mut body = json!({ "is_compatible": reasons.is_empty() });
@@ -243,6 +264,7 @@ impl<'a> Call<'a> {
         let started_at = Instant::now();
         let level = Level::parse(name)
             .ok_or_else(|| ApiError::new(500, format!("unknown level {name} in _schemas")))?;
+
         let mut reasons = Vec::new();
         for Entry { version, content, .. } in versions.iter().rev().take(level.versions) {
             if started_at.elapsed() > CHECK_TIMEOUT {
@@ -251,12 +273,14 @@ impl<'a> Call<'a> {
                 ));
                 break;
             }
+
             let earlier = self.state.parse(content).map_err(|error| {
                 ApiError::new(
                     error.code,
                     format!("cannot compare with version {version}: {}", error.message),
                 )
             })?;
+
             if level.is_backward {
                 let found = can_read(&candidate.parsed, &earlier).into_iter();
                 reasons.extend(found.map(|reason| {
@@ -269,10 +293,12 @@ impl<'a> Call<'a> {
                     format!("version {version} cannot read the new schema {reason}")
                 }));
             }
+
             if !reasons.is_empty() {
                 break;
             }
         }
+
         Ok(reasons)
     }
 
@@ -281,6 +307,7 @@ impl<'a> Call<'a> {
         let is_permanent = self.flag("permanent");
         let entry = self.version(subject, version, is_permanent || !is_latest(version))?;
         let name = format!("Subject '{subject}' Version {}", entry.version);
+
         let value = match (entry.deleted, is_permanent) {
             (true, true) => None,
             (false, false) => Some(json!(Entry { deleted: true, ..entry.clone() })),
@@ -297,12 +324,11 @@ impl<'a> Call<'a> {
                 ));
             }
         };
+
         self.check_unused(subject, Some(entry.version))?;
         let last_id = is_permanent.then(|| self.state.last_id_record());
-        Ok(Outcome::new(
-            &entry.version.into(),
-            last_id.into_iter().chain([entry.key().record(value)]),
-        ))
+        let records = last_id.into_iter().chain([entry.key().record(value)]);
+        Ok(Outcome::new(&entry.version.into(), records))
     }
 
     pub(super) fn delete_subject(self, subject: &str) -> ApiResult<Outcome> {
@@ -310,11 +336,14 @@ impl<'a> Call<'a> {
         let all = self.subject(subject, true)?;
         let active = self.state.versions(subject, false);
         let name = format!("Subject '{subject}'");
+
         let (deleted, records): (_, Vec<_>) = match (active.is_empty(), self.flag("permanent")) {
+            // A permanent delete, after all versions were soft-deleted.
             (true, true) => {
                 let tombstones = all.iter().map(|entry| entry.key().record(None));
                 (&all, [self.state.last_id_record()].into_iter().chain(tombstones).collect())
             }
+            // A soft delete, which also removes the subject's settings.
             (false, false) => {
                 let last = all.last().map(|entry| entry.version);
                 let mark = Key::DeleteSubject { subject: subject.to_owned() };
@@ -337,6 +366,7 @@ impl<'a> Call<'a> {
                 ));
             }
         };
+
         self.check_unused(subject, None)?;
         Ok(Outcome::new(&deleted.iter().map(|entry| entry.version).collect(), records))
     }
@@ -349,6 +379,7 @@ impl<'a> Call<'a> {
             to.subject == subject && version.is_none_or(|version| version == to.version)
         });
         let Some(Reference { version, .. }) = used else { return Ok(()) };
+
         let key = format!("{{magic=1,keytype=SCHEMA,subject={subject},version={version}}}");
         Err(ApiError::new(42206, format!("One or more references exist to the schema {key}.")))
     }

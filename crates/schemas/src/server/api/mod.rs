@@ -44,6 +44,7 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
     if path.contains(&"") {
         return Err(ApiError::unknown_path());
     }
+
     let method = if request.method == "HEAD" { "GET" } else { &request.method };
     let body = match (method, &path[..]) {
         ("GET" | "POST", []) => json!({}),
@@ -97,6 +98,7 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
         // the topic.
         _ => return Err(ApiError::unknown_path()),
     };
+
     Ok(Outcome::new(&body, []))
 }
 
@@ -109,7 +111,8 @@ struct Call<'a> {
 
 impl<'a> Call<'a> {
     fn parameters(self, name: &'static str) -> impl Iterator<Item = &'a str> {
-        self.request.query.iter().filter(move |pair| pair.0 == name).map(|pair| pair.1.as_str())
+        let pairs = self.request.query.iter();
+        pairs.filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Reads a boolean parameter. It ignores case, because Python sends `True`.
@@ -147,6 +150,7 @@ impl<'a> Call<'a> {
                 return Err(ApiError::new(42202, reason));
             }
         };
+
         let versions = self.subject(subject, with_deleted)?;
         let found = versions
             .into_iter()

@@ -56,6 +56,7 @@ impl<'a> Call<'a> {
             entries.dedup_by_key(|entry| &entry.subject);
             entries.reverse();
         }
+
         self.page(entries.into_iter()).map(|entry| self.describe(entry)).collect()
     }
 
@@ -72,10 +73,8 @@ impl<'a> Call<'a> {
 
     pub(super) fn version_numbers(self, subject: &str) -> ApiResult<Value> {
         let versions = self.subject(subject, self.flag("deleted") || self.flag("deletedOnly"))?;
-        Ok(self
-            .page(versions.into_iter().filter(|entry| self.is_listed(entry)))
-            .map(|entry| entry.version)
-            .collect())
+        let listed = versions.into_iter().filter(|entry| self.is_listed(entry));
+        Ok(self.page(listed).map(|entry| entry.version).collect())
     }
 
     pub(super) fn latest_with_metadata(self, subject: &str) -> ApiResult<&'a Entry> {
@@ -85,6 +84,7 @@ impl<'a> Call<'a> {
             let mut wanted = self.parameters("key").zip(self.parameters("value"));
             wanted.all(|(key, value)| properties.is_some_and(|properties| properties[key] == value))
         };
+
         self.subject(subject, self.flag("deleted"))?
             .into_iter()
             .rfind(has_all)

@@ -52,8 +52,11 @@ impl<'a> Call<'a> {
         if !self.mode_of(subject).starts_with("READONLY") {
             return Ok(());
         }
-        let name = subject
-            .map_or_else(|| "The registry".to_owned(), |subject| format!("Subject {subject}"));
+
+        let name = match subject {
+            Some(subject) => format!("Subject {subject}"),
+            None => "The registry".to_owned(),
+        };
         Err(ApiError::not_permitted(format!("{name} is in read-only mode")))
     }
 
@@ -63,7 +66,9 @@ impl<'a> Call<'a> {
         let mut current =
             own.or(self.state.settings.get(&config_key(None))).cloned().unwrap_or_default();
         current.insert(LEVEL.to_owned(), self.level_of(subject).into());
-        match (method, subject.filter(|_| own.is_none())) {
+
+        let unconfigured_subject = if own.is_none() { subject } else { None };
+        match (method, unconfigured_subject) {
             ("GET", Some(subject)) if !self.flag("defaultToGlobal") => {
                 let reason = format!(
                     "Subject '{subject}' does not have subject-level compatibility configured"
@@ -79,13 +84,12 @@ impl<'a> Call<'a> {
             ("PUT", _) => {
                 subject.into_iter().try_for_each(check_subject)?;
                 self.check_writable(subject)?;
+
                 let changes = self.config_changes()?;
                 let mut values = own.cloned().unwrap_or_default();
                 for (name, value) in &changes {
-                    values.insert(
-                        if name == "compatibility" { LEVEL } else { name }.to_owned(),
-                        value.clone(),
-                    );
+                    let name = if name == "compatibility" { LEVEL } else { name };
+                    values.insert(name.to_owned(), value.clone());
                 }
                 Ok(Outcome::new(&changes.into(), [settings_record(&key, subject, values)]))
             }
@@ -104,10 +108,12 @@ impl<'a> Call<'a> {
                 format!("the embedded registry does not have the setting {name}: remove it"),
             ));
         }
+
         changes.retain(|name, value| {
             (name == "compatibility" && !value.is_null())
                 || (name == "normalize" && value.is_boolean())
         });
+
         if let Some(level) = changes.get_mut("compatibility") {
             let name = level.as_str().unwrap_or_default().to_ascii_uppercase();
             let invalid = "Invalid compatibility level. Valid values are none, backward, forward, \
@@ -115,13 +121,17 @@ impl<'a> Call<'a> {
             Level::parse(&name).ok_or_else(|| ApiError::new(42203, invalid))?;
             *level = name.into();
         }
+
         Ok(changes)
     }
 
     pub(super) fn mode(self, method: &str, subject: Option<&str>) -> ApiResult<Outcome> {
         let key = mode_key(subject.map(str::to_owned));
         let current = json!({ "mode": self.mode_of(subject) });
-        match (method, subject.filter(|_| !self.state.settings.contains_key(&key))) {
+
+        let unconfigured_subject =
+            if self.state.settings.contains_key(&key) { None } else { subject };
+        match (method, unconfigured_subject) {
             ("GET", Some(subject)) if !self.flag("defaultToGlobal") => Err(ApiError::new(
                 40409,
                 format!("Subject '{subject}' does not have subject-level mode configured"),
@@ -139,19 +149,18 @@ impl<'a> Call<'a> {
                         format!("Invalid mode. Valid values are {}", MODES.join(", ")),
                     ));
                 }
+
                 let has_schemas = self
                     .state
                     .entries(false)
                     .any(|entry| subject.is_none_or(|name| name == entry.subject));
-                if mode == "IMPORT"
-                    && self.mode_of(subject) != mode
-                    && has_schemas
-                    && !self.flag("force")
-                {
+                let starts_import = mode == "IMPORT" && self.mode_of(subject) != mode;
+                if starts_import && has_schemas && !self.flag("force") {
                     return Err(ApiError::not_permitted(
                         "Cannot import since found existing subjects: set force=true",
                     ));
                 }
+
                 let values = Map::from_iter([("mode".to_owned(), mode.into())]);
                 Ok(Outcome::new(&values.clone().into(), [settings_record(&key, subject, values)]))
             }

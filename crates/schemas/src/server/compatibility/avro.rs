@@ -40,6 +40,7 @@ impl<'a> AvroCheck<'a> {
     fn compare(&mut self, reader: &'a Node, writer: &'a Node) -> bool {
         let readers = self.reader;
         let writers = self.writer;
+
         self.descend(|check| match (&reader.kind, &writer.kind) {
             (_, Kind::Union(branches)) => {
                 each(branches, |branch| check.compare(reader, &writers[*branch]))
@@ -54,6 +55,8 @@ impl<'a> AvroCheck<'a> {
                         describe(writer)
                     ));
                 };
+
+                // If no branch can read it, report the reasons of the first one.
                 fitting.any(|branch| check.attempt(|check| check.compare(branch, writer)))
                     || check.compare(first, writer)
             }
@@ -81,11 +84,12 @@ impl<'a> AvroCheck<'a> {
     fn symbols(&mut self, name: &str, reader: &[String], writer: &[String]) -> bool {
         self.spend(reader.len() + writer.len());
         let known: HashSet<_> = reader.iter().collect();
-        writer.iter().find(|symbol| !known.contains(symbol)).is_none_or(|symbol| {
-            self.refuse(format!(
+        match writer.iter().find(|symbol| !known.contains(symbol)) {
+            None => true,
+            Some(symbol) => self.refuse(format!(
                 "the reader's enum {name} has neither the symbol {symbol} nor a default"
-            ))
-        })
+            )),
+        }
     }
 
     fn fields(&mut self, reader: &'a [Field], writer: &'a [Field]) -> bool {
@@ -93,21 +97,24 @@ impl<'a> AvroCheck<'a> {
         let writers = self.writer;
         let written: HashMap<_, _> =
             writer.iter().map(|field| (&field.name, &writers[field.node])).collect();
-        self.spend(written.len() + reader.len())
-            && each(reader, |field| {
-                let mut found = [&field.name]
-                    .into_iter()
-                    .chain(&field.aliases)
-                    .filter_map(|name| written.get(name));
-                self.at(&field.name, |check| match (found.next(), found.next()) {
-                    (Some(writer), None) => check.compare(&readers[field.node], writer),
-                    (Some(_), Some(_)) => check
-                        .refuse("the field's name and aliases match several fields of the writer"),
-                    (None, _) if field.default.is_some() => true,
-                    (None, _) => {
-                        check.refuse("the reader's field has no default, and the writer lacks it")
-                    }
-                })
+        if !self.spend(written.len() + reader.len()) {
+            return false;
+        }
+
+        each(reader, |field| {
+            let names = [&field.name].into_iter().chain(&field.aliases);
+            let mut found = names.filter_map(|name| written.get(name));
+
+            self.at(&field.name, |check| match (found.next(), found.next()) {
+                (Some(writer), None) => check.compare(&readers[field.node], writer),
+                (Some(_), Some(_)) => {
+                    check.refuse("the field's name and aliases match several fields of the writer")
+                }
+                (None, _) if field.default.is_some() => true,
+                (None, _) => {
+                    check.refuse("the reader's field has no default, and the writer lacks it")
+                }
             })
+        })
     }
 }

@@ -25,8 +25,11 @@ pub(super) struct Level {
 
 impl Level {
     pub(super) fn parse(name: &str) -> Option<Self> {
-        let (direction, versions) =
-            name.strip_suffix("_TRANSITIVE").map_or((name, 1), |rest| (rest, usize::MAX));
+        let (direction, versions) = match name.strip_suffix("_TRANSITIVE") {
+            Some(direction) => (direction, usize::MAX),
+            None => (name, 1),
+        };
+
         let (is_backward, is_forward, versions) = match direction {
             "NONE" if versions == 1 => (false, false, 0),
             "BACKWARD" => (true, false, versions),

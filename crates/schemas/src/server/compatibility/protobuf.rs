@@ -16,6 +16,7 @@ pub(super) fn can_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<
             return check
                 .refuse(format!("the reader's package is `{ours}`, and the writer's `{theirs}`"));
         }
+
         each(writer.messages(), |message| check.declared(reader, &message))
     })
 }
@@ -51,21 +52,29 @@ impl ProtobufCheck {
     fn message(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) -> bool {
         self.assume(writer.full_name().to_owned(), |check| {
             check.spend(reader.fields().len() + writer.fields().len());
-            let added = reader.fields().filter(|field| writer.get_field(field.number()).is_none());
-            each(writer.fields(), |field| {
+
+            let fields_fit = each(writer.fields(), |field| {
                 check.at(field.name(), |check| check.field(reader, &field))
-            }) & each(added.filter(FieldDescriptor::is_required), |field| {
+            });
+
+            let added = reader.fields().filter(|field| writer.get_field(field.number()).is_none());
+            let adds_no_required = each(added.filter(FieldDescriptor::is_required), |field| {
                 check.at(field.name(), |check| {
                     check.refuse("the reader requires a field that the writer lacks")
                 })
-            }) & each(reader.oneofs(), |oneof| {
+            });
+
+            let oneofs_fit = each(reader.oneofs(), |oneof| {
                 check.at(oneof.name(), |check| check.oneof(&oneof, writer))
-            })
+            });
+
+            fields_fit && adds_no_required && oneofs_fit
         })
     }
 
     fn field(&mut self, message: &MessageDescriptor, writer: &FieldDescriptor) -> bool {
         let reader = message.get_field(writer.number());
+        // A field must not move out of a oneof that the reader still has.
         if let Some(name) = oneof_name(writer)
             && reader.as_ref().and_then(oneof_name).as_ref() != Some(&name)
             && self.spend(message.oneofs().len())
@@ -73,12 +82,14 @@ impl ProtobufCheck {
         {
             return self.refuse(format!("the reader's oneof {name} lacks this field"));
         }
+
         let Some(reader) = reader else {
             return !writer.is_required() || self.refuse("the reader lacks this required field");
         };
         if reader.is_required() != writer.is_required() {
             return self.refuse("the field is required in only one of the schemas");
         }
+
         match (reader.kind(), writer.kind()) {
             (Kind::Message(ours), Kind::Message(theirs)) if reader.is_map() && writer.is_map() => {
                 self.kind(&ours.map_entry_key_field().kind(), &theirs.map_entry_key_field().kind())

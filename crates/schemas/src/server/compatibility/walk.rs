@@ -1,4 +1,5 @@
-//! [`Walk`]: what the checks of all formats have in common: the path, the reasons, recursion and limits.
+//! [`Walk`]: what the checks of all formats have in common: the path, the reasons, recursion and
+//! limits.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -76,6 +77,11 @@ pub(super) trait Check: Sized {
         self.refuse_as(false, text)
     }
 
+    /// Like `refuse`, for a change that may be compatible, although the check cannot prove it.
+    fn refuse_undecidable(&mut self, text: impl Into<String>) -> bool {
+        self.refuse_as(true, text)
+    }
+
     fn refuse_as(&mut self, is_undecidable: bool, text: impl Into<String>) -> bool {
         let walk = self.walk();
         if walk.reasons.len() < MAX_REASONS {
@@ -103,6 +109,7 @@ pub(super) trait Check: Sized {
         if self.walk().depth == MAX_DEPTH {
             self.walk().exceeded.get_or_insert("the schemas are too deep to compare");
         }
+
         self.walk().depth += 1;
         let has_passed = self.spend(1) && compare(self);
         self.walk().depth -= 1;
@@ -131,6 +138,7 @@ pub(super) trait Check: Sized {
         if assumed.contains_key(&pair) {
             return true;
         }
+
         assumed.insert(pair, number);
         let has_passed = self.descend(compare);
         if !has_passed && self.spend(number / 16) {
@@ -145,10 +153,11 @@ pub(super) trait Check: Sized {
         let has_passed = compare(&mut self);
         if let Some(limit) = self.walk().exceeded {
             self.walk().reasons.clear();
-            self.refuse_as(true, limit);
+            self.refuse_undecidable(limit);
         } else if !has_passed && self.walk().reasons.is_empty() {
-            self.refuse_as(true, "the schemas differ");
+            self.refuse_undecidable("the schemas differ");
         }
+
         std::mem::take(&mut self.walk().reasons)
     }
 }

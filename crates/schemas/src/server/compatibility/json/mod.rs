@@ -14,7 +14,8 @@ use std::collections::{BTreeSet, HashMap};
 use regex_lite::Regex;
 use serde_json::Value;
 
-use self::node::{Document, Node};
+use self::node::{Document, ItemSchemas, Node};
+use self::scalars::Sizes;
 use self::writer::{Case, Choice, JsonType, Written};
 use super::walk::{Check, Reason, Walk, each};
 
@@ -45,18 +46,20 @@ pub(super) fn can_read(reader: &[(&str, &Value)], writer: &[(&str, &Value)]) -> 
     if reader == writer {
         return Vec::new();
     }
+
     let [readers, writers] = [reader, writer]
         .map(|side| side.iter().map(|(name, root)| Document::new(name, root)).collect::<Vec<_>>());
+
     JsonCheck::default().run(|check| {
-        readers.first().zip(writers.first()).is_some_and(|(reader, writer)| {
-            if reader.has_strict_integers() && !writer.has_strict_integers() {
-                return check.refuse_as(
-                    true,
-                    "only the reader has draft 4, in which `1.0` is not an integer",
-                );
-            }
-            check.covers(Node::root(reader, &readers), &Written::of([Node::root(writer, &writers)]))
-        })
+        let Some(reader) = readers.first() else { return false };
+        let Some(writer) = writers.first() else { return false };
+
+        if reader.has_strict_integers() && !writer.has_strict_integers() {
+            return check.refuse_undecidable(
+                "only the reader has draft 4, in which `1.0` is not an integer",
+            );
+        }
+        check.covers(Node::root(reader, &readers), &Written::of([Node::root(writer, &writers)]))
     })
 }
 
@@ -96,6 +99,7 @@ impl JsonCheck {
             reader.address(),
             lists.map(|nodes| nodes.iter().map(|node| node.address()).collect()).collect(),
         );
+
         self.at(name, |check| check.assume(pair, |check| check.covers(reader, written)))
     }
 
@@ -111,6 +115,7 @@ impl JsonCheck {
                 .into_iter()
                 .all(|case| self.spend(written.all.len()) && test(self, case));
         };
+
         branches.iter().enumerate().all(|(index, branch)| {
             let mut narrowed = rest.clone();
             narrowed.add(*branch);
@@ -123,8 +128,14 @@ impl JsonCheck {
     }
 
     fn is_same<'a>(&mut self, a: Node<'a>, b: Node<'a>) -> bool {
+        if !self.spend(1) {
+            return false;
+        }
+
         let mut steps = 0;
-        self.spend(1) && a.is_same(b, &mut steps) & self.spend(steps / 4)
+        let is_same = a.is_same(b, &mut steps);
+        let is_within_limits = self.spend(steps / 4);
+        is_same && is_within_limits
     }
 
     /// Returns `None` for a pattern that this engine does not have.
@@ -133,10 +144,14 @@ impl JsonCheck {
             let compiled = regex_lite::RegexBuilder::new(pattern).size_limit(1 << 16).build();
             self.patterns.insert(pattern.to_owned(), compiled.ok());
         }
+
         // Decide only for printable ASCII, because regex engines differ in what `\s` and `.` match
         // elsewhere.
         let is_plain = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
-        (self.spend(text.len() + 1) && is_plain).then_some(())?;
+        if !self.spend(text.len() + 1) || !is_plain {
+            return None;
+        }
+
         Some(self.patterns.get(pattern)?.as_ref()?.is_match(text))
     }
 
@@ -159,6 +174,8 @@ impl JsonCheck {
                 format!("the writer allows the type {}, and the reader does not", case.kind.name()),
             );
         }
+
+        // Unlike `&&`, `&` goes on after a failure, so that all reasons are reported.
         self.descend(|check| {
             check.values(reader, case)
                 & check.combinations(reader, case)
@@ -181,28 +198,36 @@ impl JsonCheck {
     }
 
     fn combinations<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
-        let reference =
-            reader.get("$ref").is_none_or(|reference| match reader.resolve(reference) {
+        let fits_reference = match reader.get("$ref") {
+            None => true,
+            Some(reference) => match reader.resolve(reference) {
                 Some(target) => self.accepts(target, case),
-                None => self.refuse_as(
-                    true,
-                    format!("cannot follow the reference {:.100}", reference.to_string()),
-                ),
-            });
-        reference
-            & each(reader.list("allOf"), |part| self.accepts(part, case))
-            & each(["anyOf", "oneOf"], |keyword| {
-                reader.get(keyword).is_none() || self.branches(reader, keyword, case)
-            })
-            & reader.child("not").is_none_or(|not| {
-                self.never_fits(case, not)
-                    || self.refuse_as(true, "the writer's values may fit the reader's `not`")
-            })
+                None => self.refuse_undecidable(format!(
+                    "cannot follow the reference {:.100}",
+                    reference.to_string()
+                )),
+            },
+        };
+
+        let fits_all_of = each(reader.list("allOf"), |part| self.accepts(part, case));
+        let fits_branches = each(["anyOf", "oneOf"], |keyword| {
+            reader.get(keyword).is_none() || self.branches(reader, keyword, case)
+        });
+
+        let avoids_not = match reader.child("not") {
+            Some(not) if !self.never_fits(case, not) => {
+                self.refuse_undecidable("the writer's values may fit the reader's `not`")
+            }
+            _ => true,
+        };
+
+        fits_reference && fits_all_of && fits_branches && avoids_not
     }
 
     fn branches<'a>(&mut self, reader: Node<'a>, keyword: &str, case: Case<'_, 'a>) -> bool {
         let mut possible = reader.list(keyword);
         possible.retain(|branch| !self.never_fits(case, *branch));
+
         match possible[..] {
             [] => self.reject(
                 case,
@@ -213,13 +238,16 @@ impl JsonCheck {
             ),
             [branch] => self.accepts(branch, case),
             _ if keyword == "oneOf" => {
-                self.refuse_as(true, "a value may fit several branches of the reader's `oneOf`")
+                self.refuse_undecidable("a value may fit several branches of the reader's `oneOf`")
             }
-            _ => possible.iter().any(|branch| self.attempt(|check| check.accepts(*branch, case)))
-                || self.refuse_as(
-                    true,
-                    "no single branch of the reader's `anyOf` accepts all of the writer's values",
-                ),
+            _ => {
+                let is_accepted = possible
+                    .iter()
+                    .any(|branch| self.attempt(|check| check.accepts(*branch, case)));
+                let reason =
+                    "no single branch of the reader's `anyOf` accepts all of the writer's values";
+                is_accepted || self.refuse_undecidable(reason)
+            }
         }
     }
 
@@ -234,13 +262,18 @@ impl JsonCheck {
                     _ => value == listed,
                 })
         };
-        if !case.kind.is_allowed_by(node)
-            || node
-                .value_lists()
-                .any(|values| self.spend(values.len() / 16) && !values.iter().any(may_equal))
-        {
+
+        if !case.kind.is_allowed_by(node) {
             return true;
         }
+
+        let lists_other_values = node
+            .value_lists()
+            .any(|values| self.spend(values.len() / 16) && !values.iter().any(may_equal));
+        if lists_other_values {
+            return true;
+        }
+
         self.descend(|check| {
             let target = node.get("$ref").and_then(|reference| node.resolve(reference));
             target.into_iter().chain(node.list("allOf")).any(|part| check.never_fits(case, part))
@@ -261,6 +294,7 @@ impl JsonCheck {
         if self.property_levels == MAX_LEVELS {
             return false;
         }
+
         self.property_levels += 1;
         let nodes = case.written.all.iter().copied().chain([node]);
         let has_other = nodes.flat_map(|node| node.names("required")).any(|name| {
@@ -270,6 +304,7 @@ impl JsonCheck {
                 parts.iter().any(|part| check.never_fits(case, *part))
             })
         });
+
         self.property_levels -= 1;
         has_other
     }
@@ -277,20 +312,27 @@ impl JsonCheck {
     fn limits(&mut self, reader: Node<'_>, case: Case<'_, '_>) -> bool {
         let mut lacking = Vec::new();
         if matches!(case.kind, JsonType::Integer | JsonType::Fraction) {
-            let sides = [("minimum", false), ("maximum", true)].into_iter();
-            lacking.extend(
-                sides
-                    .filter(|side| !scalars::keeps_bounds(reader, case, side.1))
-                    .map(|side| side.0),
-            );
-            let divisor =
-                reader.get("multipleOf").filter(|divisor| !scalars::are_multiples(divisor, case));
-            lacking.extend(divisor.map(|_| "multipleOf"));
+            for (keyword, is_upper) in [("minimum", false), ("maximum", true)] {
+                if !scalars::keeps_bounds(reader, case, is_upper) {
+                    lacking.push(keyword);
+                }
+            }
+            if let Some(divisor) = reader.get("multipleOf")
+                && !scalars::are_multiples(divisor, case)
+            {
+                lacking.push("multipleOf");
+            }
         }
-        if let Some(([min, max], least, most)) = scalars::sizes(case) {
+
+        if let Some(Sizes { keywords: [min, max], least, most }) = scalars::sizes(case) {
             let limit = |keyword| reader.get(keyword).and_then(Value::as_f64);
-            lacking.extend(limit(min).filter(|limit| *limit > least).map(|_| min));
-            lacking.extend(limit(max).filter(|limit| *limit < most).map(|_| max));
+            if limit(min).is_some_and(|limit| limit > least) {
+                lacking.push(min);
+            }
+            if limit(max).is_some_and(|limit| limit < most) {
+                lacking.push(max);
+            }
+
             let needs_unique = case.kind == JsonType::Array
                 && reader.get("uniqueItems").is_some_and(|flag| flag == true);
             if needs_unique
@@ -300,6 +342,7 @@ impl JsonCheck {
                 lacking.push("uniqueItems");
             }
         }
+
         each(lacking, |keyword| {
             self.reject(case, format!("the reader's `{keyword}` is stricter than the writer's"))
         })
@@ -310,6 +353,7 @@ impl JsonCheck {
             .into_iter()
             .filter(|keyword| reader.get(keyword).is_some_and(|value| value != true))
             .collect();
+
         for (group, kind) in ONLY_IF_SAME {
             // A format can also be about numbers, such as `int32`, but validators ignore those.
             let is_on = reader.get(group[0]).is_some() && kind.is_none_or(|kind| kind == case.kind);
@@ -326,6 +370,7 @@ impl JsonCheck {
                 unproven.push(group[0]);
             }
         }
+
         for (keyword, kind) in NEWER {
             if let Some(ours) = reader.value.get(keyword)
                 && kind == case.kind
@@ -338,30 +383,32 @@ impl JsonCheck {
                 unproven.push(keyword);
             }
         }
-        if let Some(Value::String(pattern)) =
-            reader.get("pattern").filter(|_| case.kind == JsonType::String)
+
+        if case.kind == JsonType::String
+            && let Some(Value::String(pattern)) = reader.get("pattern")
             && !case.written.get("pattern").any(|other| other == pattern)
             && case.value.and_then(|value| self.matches(pattern, value.as_str()?)) != Some(true)
         {
             unproven.push("pattern");
         }
+
         each(unproven, |keyword| {
-            self.refuse_as(
-                true,
-                format!("the writer's values may not fit the reader's `{keyword}`"),
-            )
+            self.refuse_undecidable(format!(
+                "the writer's values may not fit the reader's `{keyword}`"
+            ))
         })
     }
 
     fn array<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
         let ours = reader.items();
         let theirs: Vec<_> = case.written.all.iter().map(|node| node.items()).collect();
-        let listed = theirs.iter().chain([&ours]).map(|(first, _)| first.len()).max().unwrap_or(0);
-        let most = scalars::sizes(case).map_or(f64::INFINITY, |sizes| sizes.2);
+        let listed = theirs.iter().chain([&ours]).map(|items| items.first.len()).max().unwrap_or(0);
+        let most = scalars::sizes(case).map_or(f64::INFINITY, |sizes| sizes.most);
+
+        // The index `listed` stands for all further items.
         each((0..=listed).take_while(|index| (*index as f64) < most), |index| {
-            let item = |(first, rest): &(Vec<Node<'a>>, Node<'a>)| {
-                first.get(index).copied().unwrap_or(*rest)
-            };
+            let item =
+                |items: &ItemSchemas<'a>| items.first.get(index).copied().unwrap_or(items.rest);
             let name = if index == listed { "*".to_owned() } else { index.to_string() };
             let mut written = Written::of(theirs.iter().map(item));
             written.is_vague |= case.written.is_vague || case.value.is_some();
@@ -374,8 +421,11 @@ impl JsonCheck {
         let declared = node.get("properties").and_then(|properties| properties.get(name));
         let mut parts: Vec<_> = declared.map(|value| node.with(value)).into_iter().collect();
         for (pattern, part) in node.entries("patternProperties") {
-            parts.extend(self.matches(pattern, name)?.then_some(part));
+            if self.matches(pattern, name)? {
+                parts.push(part);
+            }
         }
+
         if parts.is_empty() {
             parts.push(node.child_or_anything("additionalProperties"));
         }
@@ -395,39 +445,49 @@ impl JsonCheck {
     fn object<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
         let nodes = case.written.all.iter().copied().chain([reader]);
         let names: BTreeSet<_> =
-            nodes.flat_map(|node| node.entries("properties")).map(|entry| entry.0).collect();
+            nodes.flat_map(|node| node.entries("properties")).map(|(name, _)| name).collect();
         let required = reader.names("required").count();
-        self.spend(names.len() + required * required / 16)
-            && each(reader.names("required"), |name| {
-                case.requires(name)
-                    || self.at(name, |check| {
-                        check.reject(
-                            case,
-                            "the reader requires this property, and the writer does not",
-                        )
-                    })
-            }) & each(names, |name| self.named_property(reader, case, name))
-                & self.unnamed_properties(reader, case)
-                & self.dependencies(reader, case)
-                & reader.child("propertyNames").is_none_or(|ours| {
-                    let mut theirs =
-                        case.written.all.iter().filter_map(|node| node.child("propertyNames"));
-                    theirs.any(|theirs| {
-                        self.attempt(|check| check.covers_part("", ours, &Written::of([theirs])))
-                    }) || self.refuse_as(
-                        true,
-                        "the writer's properties may not fit the reader's `propertyNames`",
-                    )
+        if !self.spend(names.len() + required * required / 16) {
+            return false;
+        }
+
+        self.required_properties(reader, case)
+            & each(names, |name| self.named_property(reader, case, name))
+            & self.unnamed_properties(reader, case)
+            & self.dependencies(reader, case)
+            & self.property_names(reader, case)
+    }
+
+    fn required_properties<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
+        each(reader.names("required"), |name| {
+            case.requires(name)
+                || self.at(name, |check| {
+                    check.reject(case, "the reader requires this property, and the writer does not")
                 })
+        })
+    }
+
+    fn property_names<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
+        let Some(ours) = reader.child("propertyNames") else { return true };
+
+        let mut theirs = case.written.all.iter().filter_map(|node| node.child("propertyNames"));
+        let is_covered = theirs.any(|theirs| {
+            self.attempt(|check| check.covers_part("", ours, &Written::of([theirs])))
+        });
+        is_covered
+            || self.refuse_undecidable(
+                "the writer's properties may not fit the reader's `propertyNames`",
+            )
     }
 
     fn named_property<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>, name: &str) -> bool {
         let written = self.written_property(case, name);
         let Some(parts) = self.property(reader, name) else {
             return self.at(name, |check| {
-                check.refuse_as(true, "the reader's `patternProperties` may apply")
+                check.refuse_undecidable("the reader's `patternProperties` may apply")
             });
         };
+
         let hint = if written.all.is_empty() {
             "the writer's object is open, so this property can have any value, and the reader \
              restricts it: properties can only be added to objects with `additionalProperties: \
@@ -437,6 +497,7 @@ impl JsonCheck {
         } else {
             return each(parts, |part| self.covers_part(name, part, &written));
         };
+
         self.attempt(|check| parts.iter().all(|part| check.covers_part(name, *part, &written)))
             || self.at(name, |check| check.refuse_as(written.is_vague, hint))
     }
@@ -444,41 +505,56 @@ impl JsonCheck {
     /// Compares the properties that neither side names: those of each pattern of the reader, and
     /// the rest.
     fn unnamed_properties<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
-        let declared = |node: Node<'a>, pattern| node.get("patternProperties")?.get(pattern);
         let patterns =
             reader.entries("patternProperties").map(|(pattern, part)| (Some(pattern), part));
-        each(
-            patterns.chain([(None, reader.child_or_anything("additionalProperties"))]),
-            |(pattern, part)| {
-                let mut written = Written {
-                    is_vague: case.written.is_vague || case.value.is_some(),
-                    ..Written::default()
-                };
-                for node in case.written.all.iter().copied() {
-                    if let Some(same) = pattern.and_then(|pattern| declared(node, pattern)) {
-                        written.add(node.with(same));
-                        continue;
-                    }
-                    // Any other pattern may match too. The rest matches none of the reader's.
-                    let others = node.entries("patternProperties");
-                    let others = others
-                        .filter(|other| pattern.is_some() || declared(reader, other.0).is_none());
-                    let mut branches: Vec<_> = others.map(|other| other.1).collect();
-                    self.spend(branches.len());
-                    written.is_vague |= !branches.is_empty();
-                    branches.push(node.child_or_anything("additionalProperties"));
-                    written.choices.push(Choice { branches, is_exclusive: false });
-                }
-                if *part.value == false {
-                    return self.attempt(|check| check.covers_part("*", part, &written))
-                        || self.refuse_as(
-                            written.is_vague,
-                            "the writer allows further properties, and the reader does not",
-                        );
-                }
-                self.covers_part(pattern.unwrap_or("*"), part, &written)
-            },
-        )
+        let rest = (None, reader.child_or_anything("additionalProperties"));
+
+        each(patterns.chain([rest]), |(pattern, part)| {
+            let written = self.written_unnamed_property(reader, case, pattern);
+            if *part.value == false {
+                return self.attempt(|check| check.covers_part("*", part, &written))
+                    || self.refuse_as(
+                        written.is_vague,
+                        "the writer allows further properties, and the reader does not",
+                    );
+            }
+            self.covers_part(pattern.unwrap_or("*"), part, &written)
+        })
+    }
+
+    /// Returns what the writer can write in a property that matches this pattern of the reader.
+    /// Without a pattern, the property matches none of them.
+    fn written_unnamed_property<'a>(
+        &mut self,
+        reader: Node<'a>,
+        case: Case<'_, 'a>,
+        pattern: Option<&'a str>,
+    ) -> Written<'a> {
+        let declared = |node: Node<'a>, pattern| node.get("patternProperties")?.get(pattern);
+        let mut written = Written {
+            is_vague: case.written.is_vague || case.value.is_some(),
+            ..Written::default()
+        };
+
+        for node in case.written.all.iter().copied() {
+            if let Some(same) = pattern.and_then(|pattern| declared(node, pattern)) {
+                written.add(node.with(same));
+                continue;
+            }
+
+            // Any other pattern may match too. The rest matches none of the reader's.
+            let mut branches: Vec<_> = node
+                .entries("patternProperties")
+                .filter(|&(other, _)| pattern.is_some() || declared(reader, other).is_none())
+                .map(|(_, part)| part)
+                .collect();
+            self.spend(branches.len());
+            written.is_vague |= !branches.is_empty();
+            branches.push(node.child_or_anything("additionalProperties"));
+            written.choices.push(Choice { branches, is_exclusive: false });
+        }
+
+        written
     }
 
     fn dependencies<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
@@ -487,12 +563,14 @@ impl JsonCheck {
                 .into_iter()
                 .flat_map(move |key| node.entries(key))
         };
+
         each(of(reader), |(name, ours)| {
             let theirs = case.written.all.iter().flat_map(|node| of(*node));
             let theirs: Vec<_> = theirs
-                .filter(|entry| self.spend(1) && entry.0 == name)
-                .map(|entry| entry.1)
+                .filter(|(other, _)| self.spend(1) && *other == name)
+                .map(|(_, node)| node)
                 .collect();
+
             let is_implied = match ours.value.as_array() {
                 Some(needed) => needed.iter().all(|other| {
                     let is_listed = |node: &Node<'_>| {
@@ -507,11 +585,11 @@ impl JsonCheck {
                         || self.attempt(|check| check.accepts(ours, case))
                 }
             };
+
             is_implied
                 || self.written_property(case, name).cases().is_empty()
                 || self.at(name, |check| {
-                    check.refuse_as(
-                        true,
+                    check.refuse_undecidable(
                         "the writer may lack what the reader needs with this property",
                     )
                 })

@@ -1,4 +1,5 @@
-//! [`Node`]: a part of a JSON Schema, with the document that gives its keywords and references their meaning.
+//! [`Node`]: a part of a JSON Schema, with the document that gives its keywords and references
+//! their meaning.
 
 use std::collections::HashSet;
 use std::ptr;
@@ -21,8 +22,11 @@ impl<'a> Document<'a> {
     pub(super) fn new(name: &'a str, root: &'a Value) -> Self {
         let declared = root["$schema"].as_str().unwrap_or("draft-07");
         let drafts = [("draft-04", 4), ("draft-06", 6), ("draft-07", 7), ("2019-09", 2019)];
-        let draft =
-            drafts.iter().find(|(name, _)| declared.contains(name)).map_or(2020, |known| known.1);
+        let draft = drafts
+            .iter()
+            .find(|(name, _)| declared.contains(name))
+            .map_or(2020, |(_, draft)| *draft);
+
         let keyword = if draft == 4 { "id" } else { "$id" };
         Self {
             name,
@@ -55,6 +59,14 @@ fn has_id(value: &Value, keyword: &str) -> bool {
         Some(id) if !id.starts_with('#') => has_reference(value),
         _ => children(value).any(|child| has_id(child, keyword)),
     }
+}
+
+/// The schemas for the items of an array.
+pub(super) struct ItemSchemas<'a> {
+    /// One schema for each of the first items.
+    pub(super) first: Vec<Node<'a>>,
+    /// The schema of all further items.
+    pub(super) rest: Node<'a>,
 }
 
 #[derive(Clone, Copy)]
@@ -101,11 +113,15 @@ impl<'a> Node<'a> {
             "dependencies" if !self.is_strict => 4..=7,
             _ => 4..=2020,
         };
-        let is_hidden =
+
+        let is_in_draft = drafts.contains(&self.document.draft);
+        let is_hidden_by_ref =
             self.document.draft <= 7 && keyword != "$ref" && self.value["$ref"].is_string();
-        self.value
-            .get(keyword)
-            .filter(|_| drafts.contains(&self.document.draft) && (self.is_strict || !is_hidden))
+        if !is_in_draft || (is_hidden_by_ref && !self.is_strict) {
+            return None;
+        }
+
+        self.value.get(keyword)
     }
 
     pub(super) fn child(self, keyword: &str) -> Option<Self> {
@@ -141,19 +157,26 @@ impl<'a> Node<'a> {
         self.get("const").map(std::slice::from_ref).into_iter().chain(listed)
     }
 
-    /// Returns the schemas of the first items of an array, and that of all further ones.
-    pub(super) fn items(self) -> (Vec<Self>, Self) {
+    pub(super) fn items(self) -> ItemSchemas<'a> {
         if self.get("items").is_some_and(Value::is_array) {
-            (self.list("items"), self.child_or_anything("additionalItems"))
+            ItemSchemas {
+                first: self.list("items"),
+                rest: self.child_or_anything("additionalItems"),
+            }
         } else {
-            (self.list("prefixItems"), self.child_or_anything("items"))
+            ItemSchemas { first: self.list("prefixItems"), rest: self.child_or_anything("items") }
         }
     }
 
     /// Returns the target of a reference in this node; `None` if it is not certain.
     pub(super) fn resolve(self, reference: &Value) -> Option<Self> {
-        let reference = reference.as_str().filter(|_| !self.document.has_inner_ids)?;
+        if self.document.has_inner_ids {
+            return None;
+        }
+
+        let reference = reference.as_str()?;
         let (name, pointer) = reference.split_once('#').unwrap_or((reference, ""));
+
         let is_meant =
             |document: &&Document<'_>| document.name == name || document.root["$id"] == name;
         let document =
@@ -167,6 +190,7 @@ impl<'a> Node<'a> {
     pub(super) fn is_same(self, other: Self, steps: &mut usize) -> bool {
         let mut open = vec![(self, other)];
         let mut seen = HashSet::new();
+
         while let Some((a, b)) = open.pop() {
             *steps += 1;
             match (a.value, b.value) {
@@ -179,6 +203,7 @@ impl<'a> Node<'a> {
                     {
                         return false;
                     }
+
                     if a.value["$ref"].is_string() && seen.insert((a.address(), b.address())) {
                         let Some(targets) =
                             a.resolve(&a.value["$ref"]).zip(b.resolve(&b.value["$ref"]))
@@ -192,12 +217,14 @@ impl<'a> Node<'a> {
                 (ours, theirs) if ours == theirs => {}
                 _ => return false,
             }
+
             let before = open.len();
             open.extend(
                 children(a.value).zip(children(b.value)).map(|(x, y)| (a.with(x), b.with(y))),
             );
             *steps += open.len() - before;
         }
+
         true
     }
 }

@@ -25,6 +25,8 @@ impl Bound {
                 (whole, number - whole as f64)
             }
         };
+
+        // For integers, both `> 2` and `>= 2.5` mean `>= 3`.
         if kind == JsonType::Integer
             && (is_exclusive || rest > 0.0)
             && whole.unsigned_abs() < 1 << 100
@@ -41,6 +43,7 @@ impl Bound {
             ["minimum", "exclusiveMinimum"]
         };
         let [plain, exclusive] = keywords.map(|keyword| node.get(keyword));
+
         // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are booleans that modify `minimum`
         // and `maximum`.
         let plain = plain.and_then(|at| {
@@ -74,19 +77,28 @@ pub(super) fn are_multiples(divisor: &Value, case: Case<'_, '_>) -> bool {
             })
         }
     };
+
     case.written.get("multipleOf").chain(case.value).any(is_multiple)
         || (case.kind == JsonType::Integer && is_multiple(&one))
 }
 
-/// Returns the keywords for the size of a type, and the smallest and largest size of the writer's
-/// values.
-pub(super) fn sizes(case: Case<'_, '_>) -> Option<([&'static str; 2], f64, f64)> {
+/// The smallest and the largest size of the writer's values.
+pub(super) struct Sizes {
+    /// The keywords for the lower and the upper limit of this type, such as `minLength`.
+    pub(super) keywords: [&'static str; 2],
+    pub(super) least: f64,
+    pub(super) most: f64,
+}
+
+/// Returns `None` for a type that has no size.
+pub(super) fn sizes(case: Case<'_, '_>) -> Option<Sizes> {
     let nodes = || case.written.all.iter();
     let (keywords, least, most) = match case.kind {
         JsonType::String => (["minLength", "maxLength"], None, None),
         JsonType::Array => {
-            let closed = nodes().map(|node| node.items()).filter(|(_, rest)| *rest.value == false);
-            (["minItems", "maxItems"], None, closed.map(|(first, _)| first.len()).min())
+            let closed =
+                nodes().map(|node| node.items()).filter(|items| *items.rest.value == false);
+            (["minItems", "maxItems"], None, closed.map(|items| items.first.len()).min())
         }
         JsonType::Object => {
             let closed = nodes().filter(|node| {
@@ -94,28 +106,28 @@ pub(super) fn sizes(case: Case<'_, '_>) -> Option<([&'static str; 2], f64, f64)>
                     && node.get("patternProperties").is_none()
             });
             let least = nodes().map(|node| node.names("required").count()).max();
-            (
-                ["minProperties", "maxProperties"],
-                least,
-                closed.map(|node| node.entries("properties").count()).min(),
-            )
+            let most = closed.map(|node| node.entries("properties").count()).min();
+            (["minProperties", "maxProperties"], least, most)
         }
         _ => return None,
     };
+
     let exact = case.value.and_then(|value| match value {
         Value::String(text) => Some(text.chars().count()),
         Value::Array(items) => Some(items.len()),
         other => other.as_object().map(serde_json::Map::len),
     });
+
     let limits = |keyword, implied: Option<usize>| {
         case.written
             .get(keyword)
             .filter_map(Value::as_f64)
             .chain(exact.or(implied).map(|size| size as f64))
     };
-    Some((
+
+    Some(Sizes {
         keywords,
-        limits(keywords[0], least).fold(0.0, f64::max),
-        limits(keywords[1], most).fold(f64::INFINITY, f64::min),
-    ))
+        least: limits(keywords[0], least).fold(0.0, f64::max),
+        most: limits(keywords[1], most).fold(f64::INFINITY, f64::min),
+    })
 }

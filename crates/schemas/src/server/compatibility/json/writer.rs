@@ -97,7 +97,9 @@ pub(super) struct Written<'a> {
 impl<'a> Written<'a> {
     pub(super) fn of(nodes: impl IntoIterator<Item = Node<'a>>) -> Self {
         let mut written = Self::default();
-        nodes.into_iter().for_each(|node| written.add(node));
+        for node in nodes {
+            written.add(node);
+        }
         written
     }
 
@@ -106,6 +108,7 @@ impl<'a> Written<'a> {
         /// The maximum number of nodes in a description. Leaving out further ones is safe, because
         /// it only makes the description less strict.
         const MAX_NODES: usize = 100;
+
         let mut open = vec![node];
         while let Some(node) = open.pop() {
             if *node.value == true || self.all.iter().any(|known| known.address() == node.address())
@@ -116,20 +119,22 @@ impl<'a> Written<'a> {
                 self.is_vague = true;
                 return;
             }
+
             self.all.push(node);
             self.is_vague |= IGNORED.iter().any(|keyword| node.get(keyword).is_some());
             self.excluded.extend(node.child("not"));
             open.extend(node.list("allOf"));
+
             if let Some(reference) = node.get("$ref") {
                 let target = node.resolve(reference);
                 self.is_vague |= target.is_none();
                 open.extend(target);
             }
+
             for (keyword, is_exclusive) in [("anyOf", false), ("oneOf", true)] {
-                let choice = node
-                    .get(keyword)
-                    .map(|_| Choice { branches: node.list(keyword), is_exclusive });
-                self.choices.extend(choice);
+                if node.get(keyword).is_some() {
+                    self.choices.push(Choice { branches: node.list(keyword), is_exclusive });
+                }
             }
         }
     }
@@ -141,30 +146,26 @@ impl<'a> Written<'a> {
 
     /// Splits the values by type, or into single values if they are listed. Ignores the choices.
     pub(super) fn cases(&self) -> Vec<Case<'_, 'a>> {
+        let allows_everything = |node: &Node<'_>| {
+            *node.value == true || node.value.as_object().is_some_and(Map::is_empty)
+        };
+        if self.excluded.iter().any(allows_everything) {
+            return Vec::new();
+        }
+
         let listed =
             self.all.iter().flat_map(|node| node.value_lists()).min_by_key(|values| values.len());
         let mut cases = Vec::new();
-        if self
-            .excluded
-            .iter()
-            .any(|node| *node.value == true || node.value.as_object().is_some_and(Map::is_empty))
-        {
-            return cases;
-        }
         for kind in JsonType::ALL {
             if !self.all.iter().all(|node| kind.is_allowed_by(*node)) {
                 continue;
             }
+
             let case = |value| Case { written: self, kind, value };
             match (listed, kind) {
                 (Some(values), _) => {
-                    cases.extend(
-                        values
-                            .iter()
-                            .filter(|value| JsonType::of(value) == kind)
-                            .map(Some)
-                            .map(case),
-                    );
+                    let of_kind = values.iter().filter(|value| JsonType::of(value) == kind);
+                    cases.extend(of_kind.map(Some).map(case));
                 }
                 (None, JsonType::Null) => cases.extend(NULL.iter().map(Some).map(case)),
                 (None, JsonType::Boolean) => cases.extend(BOOLEANS.iter().map(Some).map(case)),
@@ -172,6 +173,7 @@ impl<'a> Written<'a> {
                 (None, _) => cases.push(case(None)),
             }
         }
+
         cases
     }
 }
