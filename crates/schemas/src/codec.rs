@@ -188,8 +188,13 @@ impl<'a> JsonOutput<'a> {
 
     /// Begins a member of the open object.
     pub(crate) fn key(&mut self, name: &str) -> Result<()> {
-        self.out.extend((self.out.last() != Some(&b'{')).then_some(b','));
-        self.value(name).map(|()| self.out.push(b':'))
+        if self.out.last() != Some(&b'{') {
+            self.out.push(b',');
+        }
+
+        self.value(name)?;
+        self.out.push(b':');
+        Ok(())
     }
 
     /// The discarded bytes still count against the limit, so that it also bounds the time of

@@ -78,6 +78,7 @@ impl JsonDecoder {
             out.extend(b"null");
             return Ok(SchemaInfo::default());
         };
+
         let framed = Framed::new(record, part, data);
         let start = out.len();
         let result = match (&self.0, framed) {
@@ -88,32 +89,33 @@ impl JsonDecoder {
                     let printed = print_framed(schema, &framed, None, out)?;
                     // A key that is a big-endian number can begin like the id of any schema, so
                     // require that the schema uses up all its bytes.
-                    let info = if part == Part::Key { whole(printed)? } else { printed.0 };
+                    let info =
+                        if part == Part::Key { printed.require_all_read()? } else { printed.info };
                     Ok(SchemaInfo { id: known.number, ..info })
                 });
                 printed.map_err(|error| error.context(format_args!("schema {}", framed.id)))
             }
             (Source::Registry(_), Err(error)) => Err(error),
             (Source::Local { schema, message, .. }, Err(_)) => {
-                print(schema, message, data, out).and_then(whole)
+                print(schema, message, data, out).and_then(Printed::require_all_read)
             }
             (Source::Local { schema, message, is_message_named }, Ok(framed)) => {
                 // A leading 0 usually marks a schema id, but Avro data can also begin with a 0. If
                 // the bytes fit the schema as they are, they have no id.
                 let may_be_bare = schema.format() == Format::Avro && !framed.has_header();
-                may_be_bare
-                    .then(|| print(schema, message, data, out).and_then(whole).ok())
-                    .flatten()
-                    .map_or_else(
-                        || {
-                            out.truncate(start);
-                            print_framed(schema, &framed, is_message_named.then_some(message), out)
-                                .and_then(whole)
-                        },
-                        Ok,
-                    )
+                if may_be_bare
+                    && let Ok(info) =
+                        print(schema, message, data, out).and_then(Printed::require_all_read)
+                {
+                    Ok(info)
+                } else {
+                    out.truncate(start);
+                    print_framed(schema, &framed, is_message_named.then_some(message), out)
+                        .and_then(Printed::require_all_read)
+                }
             }
         };
+
         result.map_err(|error| {
             out.truncate(start);
             original.note_unreadable();
@@ -122,18 +124,38 @@ impl JsonDecoder {
     }
 }
 
-/// Prints the data as JSON, and also returns the number of unread bytes.
+/// The result of printing data as JSON.
+struct Printed {
+    info: SchemaInfo,
+    /// The number of bytes after the end of the data.
+    unread: usize,
+}
+
+impl Printed {
+    /// Fails if bytes were left unread, which is a sign that the schema is the wrong one.
+    fn require_all_read(self) -> Result<SchemaInfo> {
+        let Self { info, unread } = self;
+        if unread > 0 {
+            return Err(Error::invalid_record(format_args!(
+                "{unread} bytes are left after the data: it has another schema"
+            )));
+        }
+        Ok(info)
+    }
+}
+
 fn print(
     schema: &ParsedSchema,
     message: &[i32],
     payload: &[u8],
     out: &mut Vec<u8>,
-) -> Result<(SchemaInfo, usize)> {
+) -> Result<Printed> {
     let format = schema.format();
     let unread = schema.codec().decode_json(message, payload, out)?;
+
     let message =
-        (format == Format::Protobuf).then(|| schema.codec().record_name(message)).flatten();
-    Ok((SchemaInfo { id: None, format: Some(format), message }, unread))
+        if format == Format::Protobuf { schema.codec().record_name(message) } else { None };
+    Ok(Printed { info: SchemaInfo { id: None, format: Some(format), message }, unread })
 }
 
 fn print_framed(
@@ -141,41 +163,34 @@ fn print_framed(
     framed: &Framed<'_>,
     message: Option<&Vec<i32>>,
     out: &mut Vec<u8>,
-) -> Result<(SchemaInfo, usize)> {
-    let (info, unread) = match schema.format() {
+) -> Result<Printed> {
+    let mut printed = match schema.format() {
         Format::Protobuf => framed.with_message(|own, payload| {
             let start = out.len();
-            let (info, unread) = print(schema, message.map_or(own, Vec::as_slice), payload, out)?;
-            if let Some(name) = &info.message
+            let printed = print(schema, message.map_or(own, Vec::as_slice), payload, out)?;
+
+            // Name the message if an encoder could otherwise take the JSON for another one.
+            let is_first_message = matches!(own, [] | [0]);
+            if let Some(name) = &printed.info.message
                 && message.is_none()
-                && (!matches!(own, [] | [0])
-                    || schema.codec().rival_message(&out[start..]).is_some())
+                && (!is_first_message || schema.codec().rival_message(&out[start..]).is_some())
             {
                 let opening = named_opening(name, &out[start..]);
                 out.splice(start..=start, opening.into_bytes());
             }
-            Ok((info, unread))
+            Ok(printed)
         }),
         _ => print(schema, &[], framed.payload, out),
     }?;
-    let id = if let SchemaId::Number(id) = framed.id { Some(id) } else { None };
-    Ok((SchemaInfo { id, ..info }, unread))
+
+    printed.info.id = if let SchemaId::Number(id) = framed.id { Some(id) } else { None };
+    Ok(printed)
 }
 
 /// Returns the text that replaces the opening brace of an object to name its message.
 fn named_opening(name: &str, object: &[u8]) -> String {
     let comma = if object == b"{}" { "" } else { "," };
     format!("{{\"{TYPE_KEY}\":{}{comma}", serde_json::Value::from(name))
-}
-
-/// Fails if bytes were left unread, which is a sign that the schema is the wrong one.
-fn whole((info, unread): (SchemaInfo, usize)) -> Result<SchemaInfo> {
-    match unread {
-        0 => Ok(info),
-        _ => Err(Error::invalid_record(format_args!(
-            "{unread} bytes are left after the data: it has another schema"
-        ))),
-    }
 }
 
 /// Writes JSON with a schema. It accepts what a [`JsonDecoder`] prints. Cheap to clone.
@@ -264,6 +279,7 @@ impl JsonEncoder {
             (Some(message), Some(id)) => out.extend(SchemaId::Number(id).to_bytes(message)),
             _ => out.extend(&self.prefix),
         }
+
         let message = other.as_ref().unwrap_or(&self.message);
         self.schema.codec().encode_json(message, json, out).inspect_err(|_| out.truncate(start))
     }
@@ -275,9 +291,11 @@ impl JsonEncoder {
             #[serde(rename = "@type")]
             name: Option<String>,
         }
+
         if self.schema.format() != Format::Protobuf || !json.trim_ascii_start().starts_with(b"{") {
             return Ok(None);
         }
+
         let Named { name: Some(name) } = serde_json::from_slice(json).map_err(not_json)? else {
             let Some(rival) = self.rival_message(json) else { return Ok(None) };
             return Err(Error::invalid_record(format_args!(
@@ -286,11 +304,13 @@ impl JsonEncoder {
                 self.message_name()
             )));
         };
+
         let message =
             self.schema.codec().find_message(Some(&name)).map_err(Error::invalid_record)?;
         if message == self.message {
             return Ok(None);
         }
+
         // Without a schema id, the bytes could not say which message they are.
         if self.is_message_named || self.id.is_none() {
             let own = self.message_name();

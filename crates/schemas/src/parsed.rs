@@ -70,6 +70,7 @@ impl ParsedSchema {
                 }
             }
         })?;
+
         Ok(Self(Arc::new(Parts {
             format,
             text: text.to_owned(),
@@ -250,6 +251,7 @@ pub(crate) fn on_parser_thread<T: Send>(
         })?;
         thread.join().unwrap_or_else(|_| Err(Error::invalid_schema("its parser has failed")))
     });
+
     result.map_err(|error| match error.kind() {
         ErrorKind::InvalidSchema => error.context(format_args!("invalid {format} schema")),
         _ => error,
@@ -278,19 +280,22 @@ fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(St
             if seen.contains(&name) {
                 continue;
             }
+
             seen.push(name.clone());
             if seen.len() > REFERENCES_MAX {
                 return Err(too_many_references());
             }
+
             let in_import = |error: Error| error.context(format_args!("import `{name}`"));
-            if !Path::new(&name)
+            let stays_in_folder = Path::new(&name)
                 .components()
-                .all(|part| matches!(part, std::path::Component::Normal(_)))
-            {
+                .all(|part| matches!(part, std::path::Component::Normal(_)));
+            if !stays_in_folder {
                 return Err(in_import(Error::invalid_schema(
                     "the path must be relative, and must not lead to a parent folder",
                 )));
             }
+
             let Some(file) =
                 folders.iter().map(|folder| folder.join(&name)).find(|file| file.exists())
             else {
@@ -301,6 +306,7 @@ fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(St
                     folders.join(", ")
                 ))));
             };
+
             let text = read(&file).map_err(in_import)?;
             add(folders, &text, seen, all).map_err(in_import)?;
             all.push((name, text));
@@ -308,10 +314,13 @@ fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(St
         }
         Ok(())
     }
+
     let own_folder =
         path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     let mut folders = Vec::from_iter(includes.iter().map(PathBuf::as_path).chain([own_folder]));
     folders.dedup();
+
     let mut all = Vec::new();
-    add(&folders, text, &mut Vec::new(), &mut all).map(|()| all)
+    add(&folders, text, &mut Vec::new(), &mut all)?;
+    Ok(all)
 }

@@ -56,6 +56,7 @@ fn without_comments(mut text: &str) -> String {
     let mut json = String::new();
     let mut is_in_string = false;
     let mut is_escaped = false;
+
     while let Some(first) = text.chars().next() {
         let comment_length = match text.get(..2) {
             Some("//") if !is_in_string => Some(text.find(['\n', '\r']).unwrap_or(text.len())),
@@ -66,14 +67,16 @@ fn without_comments(mut text: &str) -> String {
         };
         match comment_length {
             Some(length) => {
-                json.extend(text[..length].chars().map(|c| if c == '\n' { c } else { ' ' }))
+                json.extend(text[..length].chars().map(|c| if c == '\n' { c } else { ' ' }));
             }
             None => json.push(first),
         }
+
         is_in_string ^= first == '"' && !is_escaped;
         is_escaped = first == '\\' && !is_escaped;
         text = &text[comment_length.unwrap_or(first.len_utf8())..];
     }
+
     json
 }
 

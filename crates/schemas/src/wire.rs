@@ -25,7 +25,10 @@ pub(crate) enum SchemaId {
 impl SchemaId {
     pub(crate) fn parse_guid(text: &str) -> Option<Self> {
         let digits = text.replace('-', "");
-        u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32).map(Self::Guid)
+        if digits.len() != 32 {
+            return None;
+        }
+        u128::from_str_radix(&digits, 16).ok().map(Self::Guid)
     }
 
     /// Returns the prefix, or the value of the header. `message` is empty unless the format is
@@ -35,14 +38,15 @@ impl SchemaId {
             Self::Number(id) => [&[0][..], &id.to_be_bytes()].concat(),
             Self::Guid(guid) => [&[1][..], &guid.to_be_bytes()].concat(),
         };
+
         match message {
             [] => {}
+            // The first message of a file is the usual case, and has a short form.
             [0] => bytes.push(0),
             _ => {
-                for number in [message.len() as u64]
-                    .into_iter()
-                    .chain(message.iter().map(|index| *index as u64))
-                {
+                let count = message.len() as u64;
+                let indexes = message.iter().map(|index| *index as u64);
+                for number in [count].into_iter().chain(indexes) {
                     let mut zigzag = number << 1;
                     while zigzag >= 0x80 {
                         bytes.push(zigzag as u8 | 0x80);
@@ -52,22 +56,27 @@ impl SchemaId {
                 }
             }
         }
+
         bytes
     }
 
     #[inline]
     fn split_off(bytes: &mut &[u8]) -> Result<Self> {
         let (id, rest) = match *bytes {
-            [0, rest @ ..] => rest
-                .split_first_chunk()
-                .map(|(id, rest)| (Self::Number(i32::from_be_bytes(*id)), rest)),
-            [1, rest @ ..] => rest
-                .split_first_chunk()
-                .map(|(id, rest)| (Self::Guid(u128::from_be_bytes(*id)), rest)),
-            _ => None,
+            [0, rest @ ..] => {
+                let (id, rest) = rest.split_first_chunk().ok_or_else(no_schema)?;
+                (Self::Number(i32::from_be_bytes(*id)), rest)
+            }
+            [1, rest @ ..] => {
+                let (guid, rest) = rest.split_first_chunk().ok_or_else(no_schema)?;
+                (Self::Guid(u128::from_be_bytes(*guid)), rest)
+            }
+            _ => return Err(no_schema()),
+        };
+        if matches!(id, Self::Number(..0)) {
+            return Err(no_schema());
         }
-        .filter(|(id, _)| !matches!(id, Self::Number(..0)))
-        .ok_or_else(no_schema)?;
+
         *bytes = rest;
         Ok(id)
     }
@@ -137,11 +146,13 @@ impl<'a> Framed<'a> {
             let id = SchemaId::split_off(&mut rest)?;
             return Ok(Self { id, header: Some(header.slice_ref(rest)), payload: data });
         }
+
         // The marker 1 is accepted only in a header, because data without a schema often begins
         // with a 1.
         if data.first() != Some(&0) {
             return Err(no_schema());
         }
+
         Ok(Self { id: SchemaId::split_off(&mut data)?, header: None, payload: data })
     }
 
@@ -161,6 +172,7 @@ impl<'a> Framed<'a> {
             Some(header) => read_indexes(&mut &header[..], &mut indexes),
             None => read_indexes(&mut payload, &mut indexes),
         };
+
         let invalid = || {
             Error::invalid_record(
                 "the message indexes after the schema id are truncated or invalid",
@@ -185,6 +197,7 @@ fn read_indexes(bytes: &mut &[u8], indexes: &mut [i32]) -> Option<usize> {
         }
         None
     };
+
     let count = usize::try_from(next()?).ok()?;
     for index in indexes.get_mut(..count)? {
         *index = next()?;

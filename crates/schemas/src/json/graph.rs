@@ -90,6 +90,7 @@ impl Graph {
             builder.by_url.entry(url.clone()).or_insert(document);
             builder.scan(document, url)?;
         }
+
         let mut graph = Self { nodes: Vec::new(), patterns: Vec::new(), has_dynamic_ref: false };
         builder.index_of(documents[0].1);
         while let Some(&schema) = builder.found.get(graph.nodes.len()) {
@@ -97,13 +98,13 @@ impl Graph {
             graph.has_dynamic_ref |=
                 schema.get("$dynamicRef").or(schema.get("$recursiveRef")).is_some();
             graph.patterns.extend(schema["pattern"].as_str().map(str::to_owned));
-            graph.patterns.extend(
-                schema["patternProperties"]
-                    .as_object()
-                    .into_iter()
-                    .flat_map(|all| all.keys().cloned()),
-            );
+            if let Some(by_pattern) = schema["patternProperties"].as_object() {
+                graph.patterns.extend(by_pattern.keys().cloned());
+            }
         }
+
+        // Null has no members and no items, so this follows only the subschemas that apply to the
+        // same value.
         let mut steps_left = 20 * NODES_MAX;
         for index in 0..graph.nodes.len() {
             graph.count(index, &Value::Null, 0, &mut steps_left).ok_or_else(|| {
@@ -112,12 +113,14 @@ impl Graph {
                 )
             })?;
         }
+
         Ok(graph)
     }
 
     /// Fails if the validation of this value could take too long.
     pub(super) fn check_cost(&self, value: &Value, json_bytes: usize) -> Result<()> {
-        self.count(0, value, 0, &mut json_bytes.saturating_mul(2).saturating_add(100_000)).ok_or_else(|| {
+        let mut steps_left = json_bytes.saturating_mul(2).saturating_add(100_000);
+        self.count(0, value, 0, &mut steps_left).ok_or_else(|| {
             Error::invalid_record(
                 "the data is nested too deeply for its schema, or its validation needs too many \
                  steps",
@@ -125,6 +128,8 @@ impl Graph {
         })
     }
 
+    /// Subtracts the cost of applying a subschema to `value` from `steps_left`. Returns `None` if
+    /// the steps run out or the nesting is too deep.
     fn count(
         &self,
         index: usize,
@@ -132,15 +137,20 @@ impl Graph {
         depth: usize,
         steps_left: &mut usize,
     ) -> Option<()> {
-        let size = value
-            .as_object()
-            .map(serde_json::Map::len)
-            .or(value.as_array().map(Vec::len))
-            .unwrap_or(0);
+        if depth >= APPLIED_DEPTH_MAX {
+            return None;
+        }
+
+        let size = match value {
+            Value::Object(members) => members.len(),
+            Value::Array(items) => items.len(),
+            _ => 0,
+        };
         let node = &self.nodes[index];
         let missing = if value.is_object() { node.required.saturating_sub(size) } else { 0 };
         let steps = 1 + size / 16 + missing / 8 + node.listed / 256;
-        *steps_left = steps_left.checked_sub(steps).filter(|_| depth < APPLIED_DEPTH_MAX)?;
+        *steps_left = steps_left.checked_sub(steps)?;
+
         let mut apply =
             |index: &usize, value: &Value| self.count(*index, value, depth + 1, steps_left);
         node.same_value.iter().try_for_each(|(_, index)| apply(index, value))?;
@@ -149,12 +159,10 @@ impl Graph {
             own.into_iter().chain(&node.each_member).try_for_each(|index| apply(index, member))?;
         }
         for (position, item) in value.as_array().into_iter().flatten().enumerate() {
-            node.first_items
-                .get(position)
-                .into_iter()
-                .chain(&node.each_item)
-                .try_for_each(|index| apply(index, item))?;
+            let own = node.first_items.get(position);
+            own.into_iter().chain(&node.each_item).try_for_each(|index| apply(index, item))?;
         }
+
         Some(())
     }
 }
@@ -169,6 +177,7 @@ fn join(base: &Url, reference: &str) -> Result<Url> {
     let mut url = base
         .join(reference)
         .map_err(|error| Error::invalid_schema(format_args!("`{reference}`: {error}")))?;
+
     check_name(url.path())?;
     if url.fragment() == Some("") {
         url.set_fragment(None);
@@ -184,6 +193,7 @@ impl<'a> Builder<'a> {
                 "it has more than {NODES_MAX} subschemas"
             )));
         }
+
         let mut base = base.clone();
         if let Some(id) = schema[self.id_keyword].as_str()
             && !(self.is_old_draft && schema.get("$ref").is_some())
@@ -192,11 +202,13 @@ impl<'a> Builder<'a> {
             self.by_url.entry(base.clone()).or_insert(schema);
             base.set_fragment(None);
         }
+
         for anchor in
             ["$anchor", "$dynamicAnchor"].iter().filter_map(|keyword| schema[keyword].as_str())
         {
             self.by_url.entry(join(&base, &format!("#{anchor}"))?).or_insert(schema);
         }
+
         let direct = SAME_VALUE.iter().chain(&EACH_MEMBER).chain(&EACH_ITEM).chain(&[
             "items",
             "prefixItems",
@@ -209,6 +221,7 @@ impl<'a> Builder<'a> {
         for inner in direct.flat_map(|keyword| one_or_many(schema.get(keyword))).chain(named) {
             self.scan(inner, &base)?;
         }
+
         self.bases.insert(schema, base);
         Ok(())
     }
@@ -227,6 +240,7 @@ impl<'a> Builder<'a> {
                  and hosts are never read: add it as a reference"
             ))
         };
+
         let mut url =
             join(self.bases.get(&std::ptr::from_ref(schema)).ok_or_else(unknown)?, reference)?;
         let pointer = url
@@ -236,8 +250,10 @@ impl<'a> Builder<'a> {
         if pointer.is_some() {
             url.set_fragment(None);
         }
+
         let resource = *self.by_url.get(&url).ok_or_else(unknown)?;
         let target = resource.pointer(&pointer.unwrap_or_default()).ok_or_else(unknown)?;
+
         // A pointer can lead into an unknown keyword, such as OpenAPI's `components`.
         if !self.bases.contains_key(&std::ptr::from_ref(target)) {
             let base = self.bases.get(&std::ptr::from_ref(resource)).cloned().unwrap_or(url);
@@ -254,10 +270,12 @@ impl<'a> Builder<'a> {
             .flat_map(serde_json::Map::values);
         let required = dependent.chain([&schema["required"]]).map(length).sum();
         let mut node = Node { required, listed: length(&schema["enum"]), ..Node::default() };
+
         if let Some(reference) = schema["$ref"].as_str() {
             let target = self.resolve(schema, reference)?;
             node.same_value.push(("$ref", self.index_of(target)));
         }
+
         for (keyword, value) in schema.as_object().into_iter().flatten() {
             let keyword = keyword.as_str();
             let members = value.as_object().into_iter().flatten();
@@ -291,11 +309,12 @@ impl<'a> Builder<'a> {
                     node.each_item.extend(subschemas.map(|inner| self.index_of(inner)));
                 }
                 _ if FOR_EXAMPLES.contains(&keyword) => {
-                    drop(node.keywords.insert(keyword.to_owned(), value.clone()));
+                    node.keywords.insert(keyword.to_owned(), value.clone());
                 }
                 _ => {}
             }
         }
+
         Ok(node)
     }
 }

@@ -40,29 +40,33 @@ fn documents<'a>(
         let id = document["$id"].as_str().or(document["id"].as_str());
         id.and_then(|id| url.join(id).ok()).unwrap_or_else(|| url.clone())
     };
+
     let mut documents = vec![(root_url.clone(), root)];
     // Go backward, because each reference is listed before the documents that use it.
     for (name, reference) in references.iter().rev() {
         let file = name.split('#').next().unwrap_or_default();
-        let user =
+        let (user_url, user) =
             documents.iter().find(|(_, document)| has_ref(document, file)).unwrap_or(&documents[0]);
-        let url = base_of(&user.0, user.1).join(file).or_else(|_| root_url.join(file));
-        documents.push((
-            url.map_err(|error| {
-                Error::invalid_schema(format_args!("reference `{name}`: {error}"))
-            })?,
-            reference,
-        ));
+        let url = base_of(user_url, user)
+            .join(file)
+            .or_else(|_| root_url.join(file))
+            .map_err(|error| Error::invalid_schema(format_args!("reference `{name}`: {error}")))?;
+        documents.push((url, reference));
     }
+
     Ok(documents)
 }
 
 fn has_ref(value: &Value, file: &str) -> bool {
-    value["$ref"].as_str().is_some_and(|target| target.split('#').next() == Some(file))
-        || value
-            .as_object()
-            .is_some_and(|members| members.values().any(|inner| has_ref(inner, file)))
-        || value.as_array().is_some_and(|items| items.iter().any(|inner| has_ref(inner, file)))
+    if value["$ref"].as_str().is_some_and(|target| target.split('#').next() == Some(file)) {
+        return true;
+    }
+
+    match value {
+        Value::Object(members) => members.values().any(|inner| has_ref(inner, file)),
+        Value::Array(items) => items.iter().any(|inner| has_ref(inner, file)),
+        _ => false,
+    }
 }
 
 impl JsonSchema {
@@ -71,6 +75,7 @@ impl JsonSchema {
         if !root.is_object() && !root.is_boolean() {
             return Err(Error::invalid_schema("expected an object or a boolean"));
         }
+
         let references =
             references.iter().map(|(name, text)| Ok((name.clone(), parse_schema_json(text)?)));
         let references = references.collect::<Result<Vec<_>>>()?;
@@ -91,6 +96,7 @@ impl JsonSchema {
             ));
         }
         check_patterns(&self.graph.patterns)?;
+
         let mut compiler = Compiler::new();
         let mut schemas = Schemas::new();
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
@@ -101,6 +107,7 @@ impl JsonSchema {
                 .add_resource(url.as_str(), document.clone())
                 .map_err(|error| compile_error(&error))?;
         }
+
         let index =
             compiler.compile(ROOT_URL, &mut schemas).map_err(|error| compile_error(&error))?;
         Ok((schemas, index))
@@ -110,6 +117,7 @@ impl JsonSchema {
         let (schemas, index) = self.validator()?;
         let value = serde_json::from_slice(json).map_err(not_json)?;
         self.graph.check_cost(&value, json.len())?;
+
         let Err(mut error) = schemas.validate(&value, *index) else { return Ok(()) };
         if retain_real_causes(&mut error) { Err(mismatch(&error)) } else { Ok(()) }
     }
@@ -122,20 +130,28 @@ impl JsonSchema {
         steps_left: &mut usize,
     ) -> Option<String> {
         let node = &self.graph.nodes[index];
-        *steps_left =
-            steps_left.checked_sub(1).filter(|_| !open.contains(&index) && open.len() < 32)?;
+        if open.contains(&index) || open.len() >= 32 {
+            return None;
+        }
+        *steps_left = steps_left.checked_sub(1)?;
+
         let keyword = |name: &str| node.keywords.get(name).unwrap_or(&Value::Null);
         let given =
             [keyword("const"), &keyword("examples")[0], keyword("default"), &keyword("enum")[0]];
         if let Some(given) = given.into_iter().find(|value| !value.is_null()) {
             return Some(given.to_string()).filter(|json| json.len() <= 10_000);
         }
+
         let types =
             keyword("type").as_array().map_or(std::slice::from_ref(keyword("type")), Vec::as_slice);
         let count = |name| keyword(name).as_u64().map_or(0, |count| count.min(100) as usize);
+
         open.push(index);
         let mut inner = |index: &usize| self.example_of(*index, open, steps_left);
-        let json = match types.iter().filter_map(Value::as_str).min_by_key(|name| *name == "null") {
+        // Of several types, any other one makes a more useful example than null.
+        let preferred_type =
+            types.iter().filter_map(Value::as_str).min_by_key(|name| *name == "null");
+        let json = match preferred_type {
             _ if !node.properties.is_empty() => Some(json_object(
                 node.properties
                     .iter()
@@ -160,10 +176,8 @@ impl JsonSchema {
             Some("null") => Some("null".to_owned()),
             Some("array") => {
                 let more = node.each_item.iter().take(1).cycle().take(count("minItems").max(1));
-                Some(format!(
-                    "[{}]",
-                    Vec::from_iter(node.first_items.iter().chain(more).map_while(inner)).join(",")
-                ))
+                let items = Vec::from_iter(node.first_items.iter().chain(more).map_while(inner));
+                Some(format!("[{}]", items.join(",")))
             }
             _ if node.same_value.is_empty() => Some("{}".to_owned()),
             _ => {
@@ -174,6 +188,7 @@ impl JsonSchema {
                 branches.filter_map(|(_, index)| inner(index)).min_by_key(|json| json == "null")
             }
         };
+
         open.pop();
         json
     }
@@ -196,7 +211,9 @@ impl Codec for JsonSchema {
     }
 
     fn encode_json(&self, _: &[i32], json: &[u8], out: &mut Vec<u8>) -> Result<()> {
-        self.validate(json).map(|()| append_compact(json, out))
+        self.validate(json)?;
+        append_compact(json, out);
+        Ok(())
     }
 
     fn example(&self, _: &[i32]) -> String {
@@ -246,12 +263,16 @@ fn check_patterns(patterns: &[String]) -> Result<()> {
             let text = format!("cannot use the pattern `{pattern}`: {reason}");
             return Err(Error::new(ErrorKind::Unsupported, text));
         }
+
         // These classes are ASCII in JSON Schema, and large Unicode classes in Rust.
         let ascii = ["\\w", "\\W", "\\d", "\\D"]
             .iter()
             .fold(pattern.replace("\\\\", "a").replace("\\c", "\\t"), |text, class| {
                 text.replace(class, "a")
             });
+
+        // The library does not report the compiled size, so count the smallest limit within which
+        // the pattern compiles.
         let fits =
             |limit: &usize| regex::RegexBuilder::new(&ascii).size_limit(*limit).build().is_ok();
         bytes += [1 << 14, 1 << 17, 1 << 20, 1 << 23]
@@ -277,6 +298,7 @@ fn retain_real_causes(error: &mut ValidationError<'_, '_>) -> bool {
     let count = error.causes.len();
     error.causes.retain_mut(retain_real_causes);
     let removed = count - error.causes.len();
+
     match &error.kind {
         MultipleOf { got, want } => is_multiple(got, want) != Some(true),
         _ if removed == 0 => true,
@@ -294,6 +316,7 @@ fn is_multiple(number: &Number, step: &Number) -> Option<bool> {
         let (digits, exponent) = text.split_once('e')?;
         Some((digits.parse::<u64>().ok()?, exponent.parse::<i32>().ok()? + 1 - digits.len() as i32))
     };
+
     let (digits, exponent) = split(number)?;
     let (step, step_exponent) = split(step)?;
     let rest =
@@ -313,6 +336,7 @@ fn mismatch(error: &ValidationError<'_, '_>) -> Error {
             deepest = Some(error);
         }
     }
+
     let cause = deepest.unwrap_or(error);
     cause.instance_location.tokens.iter().rev().fold(
         Error::invalid_record(&cause.kind),

@@ -29,10 +29,10 @@ impl FieldInfo {
     delegate!(number -> u32, kind -> Kind, is_list -> bool, is_map -> bool, is_group -> bool);
 
     pub(super) fn by_number(message: &MessageDescriptor, number: u32) -> Option<Self> {
-        message
-            .get_field(number)
-            .map(Self::Declared)
-            .or_else(|| message.get_extension(number).map(Self::Extension))
+        match message.get_field(number) {
+            Some(field) => Some(Self::Declared(field)),
+            None => message.get_extension(number).map(Self::Extension),
+        }
     }
 
     /// Looks up a field by its declared name, and then by its `json_name`. If the two collide, the
@@ -89,6 +89,7 @@ impl<'a> WireValue<'a> {
         let start = *rest;
         skip_field(wire_type, number, rest, DecodeContext::default())
             .map_err(Error::invalid_record)?;
+
         let mut bytes = &start[..start.len() - rest.len()];
         let bits = match wire_type {
             WireType::Varint | WireType::LengthDelimited => {
@@ -130,6 +131,7 @@ impl<'a> WireMessage<'a> {
                 message.read_field(descriptor, &mut rest)?;
             }
         }
+
         message.remove_replaced_members(descriptor);
         message.values.sort_by_key(|value| value.number);
         Ok(message)
@@ -143,18 +145,18 @@ impl<'a> WireMessage<'a> {
             error.in_field(field.as_ref().map_or(&number.to_string(), FieldInfo::name))
         };
         let mut value = WireValue::read(number, wire_type, rest).map_err(in_field)?;
+
         match &field {
             Some(field) if field.wire_type() == wire_type => self.values.push(value),
+            // A packed list: the items follow each other without keys.
             Some(field)
                 if field.is_list()
                     && !field.is_group()
                     && wire_type == WireType::LengthDelimited =>
             {
                 while !value.bytes.is_empty() {
-                    self.values.push(
-                        WireValue::read(number, field.wire_type(), &mut value.bytes)
-                            .map_err(in_field)?,
-                    );
+                    let item = WireValue::read(number, field.wire_type(), &mut value.bytes);
+                    self.values.push(item.map_err(in_field)?);
                 }
             }
             _ => self.unknown.extend(&start[..start.len() - rest.len()]),
@@ -165,6 +167,8 @@ impl<'a> WireMessage<'a> {
     /// Keeps only the last member of each oneof, because setting one member clears the others.
     /// Consecutive occurrences of that member all stay.
     fn remove_replaced_members(&mut self, descriptor: &MessageDescriptor) {
+        // Going backward, this holds the number of each oneof's last member, and `None` as soon as
+        // another member has appeared.
         let mut last_members = BTreeMap::new();
         self.values.reverse();
         self.values.retain(|value| {
@@ -173,6 +177,7 @@ impl<'a> WireMessage<'a> {
             else {
                 return true;
             };
+
             let last =
                 last_members.entry(oneof.path().last().copied()).or_insert(Some(value.number));
             last.take_if(|number| *number != value.number);

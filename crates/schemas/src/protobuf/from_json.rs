@@ -30,6 +30,8 @@ fn without_type(members: &Map<String, Value>) -> impl Iterator<Item = (&String, 
 }
 
 fn write_message(descriptor: &MessageDescriptor, json: &Value, out: &mut Vec<u8>) -> Result<()> {
+    // The number of the field that holds the JSON. `google.protobuf.Value` has one for each JSON
+    // type.
     let number = match (JsonForm::of(descriptor), json) {
         (JsonForm::Text, Value::String(_)) => {
             let message = DynamicMessage::deserialize(descriptor.clone(), json)
@@ -48,6 +50,7 @@ fn write_message(descriptor: &MessageDescriptor, json: &Value, out: &mut Vec<u8>
         (_, Value::Object(members)) => return write_members(descriptor, members.iter(), out),
         _ => return Err(mismatch(descriptor.full_name(), json)),
     };
+
     if let Some(bytes) = escaped_bytes(json) {
         return WireMessage::of_bytes(descriptor, &bytes).map(|_| out.extend(&bytes));
     }
@@ -62,6 +65,7 @@ fn write_any(
     let url = members[TYPE_KEY].as_str().unwrap_or_default();
     let descriptor = message_of_url(any, url)?;
     prost::encoding::string::encode(1, &url.to_owned(), out);
+
     let start = out.len();
     write_delimited(2, out, |out| match (JsonForm::of(&descriptor), members.get("value")) {
         (JsonForm::Object, _) => write_members(&descriptor, without_type(members), out),
@@ -88,14 +92,15 @@ fn write_members<'a>(
             unknown = decode_base64(json).ok_or_else(|| mismatch("base64", json).in_field(name))?;
             continue;
         }
+
         let field =
             FieldInfo::by_name(descriptor, name).ok_or_else(|| no_such_field().in_field(name))?;
-        if (!json.is_null() || has_null_value(&field))
-            && fields.insert(field.number(), (field, json)).is_some()
-        {
+        let is_given = !json.is_null() || has_null_value(&field);
+        if is_given && fields.insert(field.number(), (field, json)).is_some() {
             return Err(Error::invalid_record("it is given under two names").in_field(name));
         }
     }
+
     let is_set = |field: &FieldDescriptor| fields.contains_key(&field.number());
     if let Some(missing) = descriptor.fields().find(|field| field.is_required() && !is_set(field)) {
         return Err(Error::invalid_record("it is required, but missing").in_field(missing.name()));
@@ -106,10 +111,13 @@ fn write_members<'a>(
             Error::invalid_record("another field of its oneof is set too").in_field(second.name())
         );
     }
-    if !WireMessage::of_bytes(descriptor, &unknown).is_ok_and(|message| message.values.is_empty()) {
+    let is_all_unknown =
+        WireMessage::of_bytes(descriptor, &unknown).is_ok_and(|message| message.values.is_empty());
+    if !is_all_unknown {
         return Err(Error::invalid_record("it must contain only fields that the schema lacks")
             .in_field(UNKNOWN_KEY));
     }
+
     for (field, json) in fields.values() {
         write_field(field, json, out).map_err(|error| error.in_field(field.name()))?;
     }
@@ -130,43 +138,65 @@ fn has_null_value(field: &FieldInfo) -> bool {
 
 fn write_field(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()> {
     let kind = field.kind();
+    if let Some(entry) = kind.as_message()
+        && field.is_map()
+    {
+        return write_map(field.number(), entry, json, out);
+    }
+    if field.is_list() {
+        return write_list(field, &kind, json, out);
+    }
+
     let start = out.len();
-    if let Some(entry) = kind.as_message().filter(|_| field.is_map()) {
-        let [key_field, value_field] =
-            [entry.map_entry_key_field(), entry.map_entry_value_field()].map(FieldInfo::Declared);
-        for (name, value) in json.as_object().ok_or_else(|| mismatch("an object", json))? {
-            let write_entry = |out: &mut _| {
-                match (key_field.kind(), name.parse()) {
-                    (Kind::String, _) => {
-                        prost::encoding::bytes::encode(1, &unescape_key(name).into_owned(), out);
-                    }
-                    (Kind::Bool, Ok(key)) => write_value(&key_field, &Value::Bool(key), out)?,
-                    _ => write_value(&key_field, &name.as_str().into(), out)?,
+    write_value(field, json, out)?;
+    if !field.has_presence() {
+        remove_default(field.number(), start, out);
+    }
+    Ok(())
+}
+
+/// Writes a map, which Protobuf encodes as a list of `entry` messages with a key and a value.
+fn write_map(
+    number: u32,
+    entry: &MessageDescriptor,
+    json: &Value,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    let key_field = FieldInfo::Declared(entry.map_entry_key_field());
+    let value_field = FieldInfo::Declared(entry.map_entry_value_field());
+    let members = json.as_object().ok_or_else(|| mismatch("an object", json))?;
+
+    for (name, value) in members {
+        let write_entry = |out: &mut _| {
+            match (key_field.kind(), name.parse()) {
+                (Kind::String, _) => {
+                    prost::encoding::bytes::encode(1, &unescape_key(name).into_owned(), out);
                 }
-                write_value(&value_field, value, out)
-            };
-            write_delimited(field.number(), out, write_entry)
-                .map_err(|error| error.in_field(name))?;
-        }
-    } else if field.is_list() {
-        for (index, item) in
-            json.as_array().ok_or_else(|| mismatch("an array", json))?.iter().enumerate()
-        {
-            let written = if field.is_packed() {
-                write_number(&kind, item, out)
-            } else {
-                write_value(field, item, out)
-            };
-            written.map_err(|error| error.in_item(index))?;
-        }
-        if field.is_packed() && out.len() > start {
-            insert_header(field.number(), start, out);
-        }
-    } else {
-        write_value(field, json, out)?;
-        if !field.has_presence() {
-            remove_default(field.number(), start, out);
-        }
+                (Kind::Bool, Ok(key)) => write_value(&key_field, &Value::Bool(key), out)?,
+                _ => write_value(&key_field, &name.as_str().into(), out)?,
+            }
+            write_value(&value_field, value, out)
+        };
+        write_delimited(number, out, write_entry).map_err(|error| error.in_field(name))?;
+    }
+    Ok(())
+}
+
+fn write_list(field: &FieldInfo, kind: &Kind, json: &Value, out: &mut Vec<u8>) -> Result<()> {
+    let items = json.as_array().ok_or_else(|| mismatch("an array", json))?;
+    let start = out.len();
+
+    for (index, item) in items.iter().enumerate() {
+        let written = if field.is_packed() {
+            write_number(kind, item, out)
+        } else {
+            write_value(field, item, out)
+        };
+        written.map_err(|error| error.in_item(index))?;
+    }
+
+    if field.is_packed() && out.len() > start {
+        insert_header(field.number(), start, out);
     }
     Ok(())
 }
@@ -185,17 +215,19 @@ fn write_value(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()>
     if field.wire_type() != WireType::LengthDelimited {
         encode_key(number, field.wire_type(), out);
     }
+
     match (field.kind(), json) {
         (Kind::Message(message), _) => write_message(&message, json, out)?,
         (Kind::String, Value::String(text)) => out.extend(text.as_bytes()),
         (Kind::String, _) => {
-            out.extend(escaped_bytes(json).ok_or_else(|| mismatch("a string", json))?)
+            out.extend(escaped_bytes(json).ok_or_else(|| mismatch("a string", json))?);
         }
         (Kind::Bytes, _) => {
-            out.extend(decode_base64(json).ok_or_else(|| mismatch("bytes in base64", json))?)
+            out.extend(decode_base64(json).ok_or_else(|| mismatch("bytes in base64", json))?);
         }
         (kind, _) => write_number(&kind, json, out)?,
     }
+
     match field.wire_type() {
         WireType::LengthDelimited => insert_header(number, start, out),
         WireType::StartGroup => encode_key(number, WireType::EndGroup, out),
@@ -210,7 +242,9 @@ fn write_delimited(
     write: impl FnOnce(&mut Vec<u8>) -> Result<()>,
 ) -> Result<()> {
     let start = out.len();
-    write(out).map(|()| insert_header(number, start, out))
+    write(out)?;
+    insert_header(number, start, out);
+    Ok(())
 }
 
 /// Puts the key and the length before the content that begins at `start`.
@@ -265,8 +299,13 @@ fn integer_of<T: TryFrom<i128>>(json: &Value) -> Option<T> {
         Value::String(text) => text.parse().ok(),
         _ => json.as_number()?.as_i128(),
     };
+
     let is_exact = |number: &f64| number.fract() == 0.0 && number.abs() < EXACT_INTEGERS_END;
-    digits.or_else(|| Some(float_of(json).filter(is_exact)? as i128))?.try_into().ok()
+    let number = match digits {
+        Some(number) => number,
+        None => float_of(json).filter(is_exact)? as i128,
+    };
+    number.try_into().ok()
 }
 
 fn decode_base64(json: &Value) -> Option<Vec<u8>> {

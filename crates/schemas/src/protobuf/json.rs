@@ -68,11 +68,13 @@ fn example_of(
         None if open.contains(message) || open.len() >= DEPTH_MAX / 4 => return None,
         None => open.push(message.clone()),
     }
+
     let is_first_of_oneof = |field: &FieldDescriptor| {
         field.containing_oneof().is_none_or(|oneof| oneof.fields().next().as_ref() == Some(field))
     };
     let fields: Vec<_> = message.fields().filter(is_first_of_oneof).take(*steps_left).collect();
     *steps_left -= fields.len();
+
     let members = fields.iter().filter_map(|field| {
         let json = match field.kind() {
             _ if field.is_map() => return Some((field.name(), "{}".to_owned())),
@@ -85,6 +87,7 @@ fn example_of(
         };
         Some((field.name(), if field.is_list() { format!("[{json}]") } else { json }))
     });
+
     let json = json_object(members);
     open.pop();
     Some(json)

@@ -56,12 +56,14 @@ impl ProtobufSchema {
             files.insert(name.clone(), file);
         }
         files.insert(FILE_NAME.to_owned(), parse_file(FILE_NAME, text)?);
+
         let mut compiler = protox::Compiler::with_file_resolver(Files(files));
         compiler.open_file(FILE_NAME).map_err(|error| compile_error(&error))?;
         compiler
             .descriptor_pool()
             .all_messages()
             .try_for_each(|message| check_message(&message))?;
+
         let file = compiler.descriptor_pool().get_file_by_name(FILE_NAME);
         Ok(Self { file: file.ok_or_else(|| Error::invalid_schema("the file is missing"))? })
     }
@@ -70,25 +72,29 @@ impl ProtobufSchema {
     pub(crate) fn message(&self, path: &[i32]) -> Result<MessageDescriptor> {
         let mut indexes = path.iter().map(|index| usize::try_from(*index).unwrap_or(usize::MAX));
         let first = self.file.messages().nth(indexes.next().unwrap_or(0));
-        first
-            .and_then(|first| {
-                indexes.try_fold(first, |outer, index| outer.child_messages().nth(index))
-            })
-            .ok_or_else(|| {
-                Error::invalid_record(format_args!(
-                    "the schema has no message with the indexes {path:?}"
-                ))
-            })
+        let message = first.and_then(|first| {
+            indexes.try_fold(first, |outer, index| outer.child_messages().nth(index))
+        });
+
+        message.ok_or_else(|| {
+            Error::invalid_record(format_args!(
+                "the schema has no message with the indexes {path:?}"
+            ))
+        })
     }
 
     pub(crate) fn message_names(&self) -> Vec<String> {
         let mut names = Vec::new();
         let mut open = Vec::from_iter(self.file.messages());
         open.reverse();
+
         while let Some(message) = open.pop() {
-            names.extend((!message.is_map_entry()).then(|| message.full_name().to_owned()));
+            if !message.is_map_entry() {
+                names.push(message.full_name().to_owned());
+            }
             open.extend(Vec::from_iter(message.child_messages()).into_iter().rev());
         }
+
         names
     }
 }
@@ -106,27 +112,29 @@ impl Codec for ProtobufSchema {
                 .get_message_by_name(name)
                 .filter(|found| found.parent_file() == self.file)
         };
+
         let found = match name {
             Some(name) => {
                 find(name).or_else(|| find(&format!("{}.{name}", self.file.package_name())))
             }
             None => self.file.messages().next(),
         };
-        // A descriptor's path has a field number before each index.
-        found.map(|message| message.path().iter().copied().skip(1).step_by(2).collect()).ok_or_else(
-            || match name {
-                Some(name) => Error::config(format_args!(
-                    "the schema has no message `{name}`, only: {}",
-                    self.message_names().join(", ")
-                )),
-                None => Error::config("the schema has no message"),
-            },
-        )
+
+        match (found, name) {
+            // A descriptor's path has a field number before each index.
+            (Some(message), _) => Ok(message.path().iter().copied().skip(1).step_by(2).collect()),
+            (None, Some(name)) => Err(Error::config(format_args!(
+                "the schema has no message `{name}`, only: {}",
+                self.message_names().join(", ")
+            ))),
+            (None, None) => Err(Error::config("the schema has no message")),
+        }
     }
 
     fn rival_message(&self, json: &[u8]) -> Option<String> {
         let mut others = self.file.messages().skip(1).peekable();
         others.peek()?;
+
         let mut members: BTreeMap<String, IgnoredAny> = serde_json::from_slice(json).ok()?;
         members.remove(json::UNKNOWN_KEY);
         let rival = others
@@ -150,13 +158,8 @@ impl Codec for ProtobufSchema {
 /// Returns the imports of a file that are not built in.
 pub(crate) fn imports(text: &str) -> Result<Vec<String>> {
     let file = parse_file(FILE_NAME, text)?;
-    Ok(file
-        .file_descriptor_proto()
-        .dependency
-        .iter()
-        .filter(|name| !is_built_in(name))
-        .cloned()
-        .collect())
+    let all = &file.file_descriptor_proto().dependency;
+    Ok(all.iter().filter(|name| !is_built_in(name)).cloned().collect())
 }
 
 fn parse_file(name: &str, text: &str) -> Result<File> {
@@ -166,6 +169,7 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
             "Protobuf editions are not supported: use proto2 or proto3",
         )
     };
+
     let file = match BASE64_STANDARD.decode(text.trim()) {
         Ok(mut bytes) if !bytes.is_empty() => {
             // Override the file's name by appending the field again. In Protobuf, the last value
@@ -184,6 +188,7 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
             if text.lines().any(is_edition) { no_editions() } else { compile_error(&error) }
         })?,
     };
+
     let descriptor = file.file_descriptor_proto();
     match descriptor.syntax.as_deref() {
         None | Some("proto2" | "proto3") => {}
@@ -191,6 +196,7 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
         // This is checked here because the library panics when it tries to report it.
         Some(other) => return Err(Error::invalid_schema(format_args!("unknown syntax `{other}`"))),
     }
+
     let own_type = descriptor.descriptor();
     let bytes = descriptor.encode_to_vec();
     check_limits(
@@ -203,14 +209,15 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
 fn check_message(message: &MessageDescriptor) -> Result<()> {
     let name = message.full_name();
     let well_known = DescriptorPool::global();
-    if well_known
+    let is_redefined = well_known
         .get_message_by_name(name)
-        .is_some_and(|known| known.parent_file().name() != message.parent_file().name())
-    {
+        .is_some_and(|known| known.parent_file().name() != message.parent_file().name());
+    if is_redefined {
         return Err(Error::invalid_schema(format_args!(
             "it defines `{name}` again: import that instead"
         )));
     }
+
     let kind = |number| {
         message
             .get_field(number)
@@ -257,11 +264,10 @@ fn check_limits(descriptor: &DynamicMessage) -> Result<()> {
 /// the column.
 fn compile_error(error: &protox::Error) -> Error {
     let text = format!("{error:?}");
-    Error::invalid_schema(
-        match text.strip_prefix(FILE_NAME).and_then(|rest| rest.strip_prefix(':')) {
-            Some(rest) if rest.starts_with(' ') => rest.trim_start().to_owned(),
-            Some(rest) => format!("line {rest}"),
-            None => text,
-        },
-    )
+    let text = match text.strip_prefix(FILE_NAME).and_then(|rest| rest.strip_prefix(':')) {
+        Some(rest) if rest.starts_with(' ') => rest.trim_start().to_owned(),
+        Some(rest) => format!("line {rest}"),
+        None => text,
+    };
+    Error::invalid_schema(text)
 }

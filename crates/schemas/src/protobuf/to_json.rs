@@ -33,7 +33,9 @@ struct MessagePrinter<'a> {
 impl MessagePrinter<'_> {
     fn object(&mut self, print: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         self.json.out.push(b'{');
-        print(self).map(|()| self.json.out.push(b'}'))
+        print(self)?;
+        self.json.out.push(b'}');
+        Ok(())
     }
 
     fn members(&mut self, descriptor: &MessageDescriptor, message: &WireMessage<'_>) -> Result<()> {
@@ -45,6 +47,7 @@ impl MessagePrinter<'_> {
                 self.field(&field, values).map_err(|error| error.in_field(field.name()))?;
             }
         }
+
         if !message.unknown.is_empty() {
             self.json.key(UNKNOWN_KEY)?;
             self.json.value(BASE64_STANDARD.encode(&message.unknown))?;
@@ -60,7 +63,9 @@ impl MessagePrinter<'_> {
             kind if field.is_list() => {
                 self.json.out.push(b'[');
                 for (index, item) in values.iter().enumerate() {
-                    self.json.out.extend((index > 0).then_some(b','));
+                    if index > 0 {
+                        self.json.out.push(b',');
+                    }
                     self.value(&kind, &[*item]).map_err(|error| error.in_item(index))?;
                 }
                 self.json.out.push(b']');
@@ -81,6 +86,7 @@ impl MessagePrinter<'_> {
             };
             by_key.insert(key, entry);
         }
+
         for (key, entry) in by_key {
             self.json.key(&key)?;
             self.value(&descriptor.map_entry_value_field().kind(), entry.all(2))
@@ -118,6 +124,7 @@ impl MessagePrinter<'_> {
         let message = WireMessage::merge(descriptor, parts)?;
         let start = self.json.out.len();
         let bytes = || Vec::from_iter(parts.iter().flat_map(|part| part.bytes).copied());
+
         match JsonForm::of(descriptor) {
             form @ (JsonForm::OnlyField | JsonForm::Value) => {
                 if let Some(field) = representing_field(form, descriptor, &message) {
@@ -127,6 +134,7 @@ impl MessagePrinter<'_> {
                         return Ok(());
                     }
                 }
+
                 self.json.discard_from(start);
                 return self.json.escape(&bytes());
             }
@@ -143,6 +151,7 @@ impl MessagePrinter<'_> {
             }
             JsonForm::Any | JsonForm::Object => {}
         }
+
         self.object(|this| this.members(descriptor, &message))
     }
 
@@ -150,9 +159,11 @@ impl MessagePrinter<'_> {
         if message.values.is_empty() {
             return Ok(());
         }
+
         let url = str::from_utf8(message.last(1).bytes).map_err(Error::invalid_record)?;
         let descriptor = message_of_url(any, url)?;
         let content = message.last(2);
+
         self.json.key(TYPE_KEY)?;
         self.json.value(url)?;
         if JsonForm::of(&descriptor) == JsonForm::Object {
@@ -170,6 +181,7 @@ fn representing_field(
     descriptor: &MessageDescriptor,
     message: &WireMessage<'_>,
 ) -> Option<FieldInfo> {
+    // In a `Value`, field 1 is `null_value` and field 2 is `number_value`.
     let number = match message.values.last() {
         _ if !message.unknown.is_empty() => return None,
         _ if form == JsonForm::OnlyField => 1,

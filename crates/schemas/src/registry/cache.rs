@@ -28,8 +28,13 @@ pub(crate) trait Weighted: Send + Sync + 'static {
     fn size(&self) -> usize;
 }
 
-/// The result of a load, and the time of its end.
-type Load<V> = watch::Receiver<Option<(Result<Arc<V>>, Instant)>>;
+/// A load by the worker. It holds `None` while the load is running.
+type Load<V> = watch::Receiver<Option<FinishedLoad<V>>>;
+
+struct FinishedLoad<V> {
+    result: Result<Arc<V>>,
+    ended_at: Instant,
+}
 
 pub(crate) struct Cache<K, V> {
     first: [OnceLock<(K, Arc<V>)>; FIRST_ENTRIES],
@@ -59,13 +64,9 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
     where
         K: Borrow<Q>,
     {
+        let mut first = self.first.iter().map_while(OnceLock::get);
         let others;
-        let value = match self
-            .first
-            .iter()
-            .map_while(OnceLock::get)
-            .find(|(known, _)| known.borrow() == key)
-        {
+        let value = match first.find(|(known, _)| known.borrow() == key) {
             Some((_, value)) => value,
             None => {
                 others = self.others.load();
@@ -88,11 +89,14 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
             if let Some(value) = self.with(&key, Arc::clone) {
                 return Ok(value);
             }
+
+            // Forget the expired errors, and the loads whose task has ended without a result.
             let is_full = loads.len() >= ENTRIES_MAX;
             loads.retain(|_, load| match &*watch::Receiver::borrow(load) {
-                Some((_, ended_at)) => !is_full && ended_at.elapsed() < ERROR_LIFETIME,
+                Some(finished) => !is_full && finished.ended_at.elapsed() < ERROR_LIFETIME,
                 None => load.has_changed().is_ok(),
             });
+
             match loads.get(&key) {
                 Some(running) => running.clone(),
                 None if loads.len() >= ENTRIES_MAX => {
@@ -110,16 +114,21 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
                         if let Ok(value) = &result {
                             cache.insert(own_key, Arc::clone(value));
                         }
-                        sender.send_replace(Some((result, Instant::now())));
+                        sender
+                            .send_replace(Some(FinishedLoad { result, ended_at: Instant::now() }));
                     })?);
                     loads.insert(key, receiver.clone());
                     receiver
                 }
             }
         };
+
         let ended =
             milena::dependency(receiver.wait_for(Option::is_some)).await.map_err(stopped)?;
-        ended.as_ref().map_or_else(|| Err(stopped("no result")), |(result, _)| result.clone())
+        match &*ended {
+            Some(finished) => finished.result.clone(),
+            None => Err(stopped("no result")),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<K, Load<V>>> {
@@ -130,10 +139,12 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
     fn insert(&self, key: K, value: Arc<V>) {
         let mut loads = self.lock();
         loads.remove(&key);
+
         if let Some(free) = self.first.iter().find(|entry| entry.get().is_none()) {
             free.get_or_init(|| (key, value));
             return;
         }
+
         let old = self.others.load_full();
         let mut size = value.size();
         let kept = old.iter().take(ENTRIES_MAX - 1).take_while(|(_, value)| {

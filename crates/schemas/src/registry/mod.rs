@@ -1,4 +1,5 @@
-//! [`SchemaRegistry`]: the client of a registry with Confluent's REST API. Confluent: `CachedSchemaRegistryClient`.
+//! [`SchemaRegistry`]: the client of a registry with Confluent's REST API. Confluent:
+//! `CachedSchemaRegistryClient`.
 //!
 //! `Rest` sends the requests on the thread of the `Worker`. A `Cache` keeps the schemas by their
 //! ids.
@@ -125,9 +126,10 @@ impl SchemaRegistry {
         pairs: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<Self> {
         let mut settings = Settings::default();
-        pairs
-            .into_iter()
-            .try_for_each(|(name, value)| settings.set(name.as_ref(), value.as_ref()))?;
+        for (name, value) in pairs {
+            settings.set(name.as_ref(), value.as_ref())?;
+        }
+
         let rest = Rest::new(&settings)?;
         Ok(Self(Arc::new(Shared {
             settings,
@@ -214,16 +216,19 @@ impl SchemaRegistry {
             is_compatible: bool,
             messages: Option<Vec<String>>,
         }
+
         let ask = |version: &str| {
             let path =
                 format!("/compatibility{}/versions{version}?verbose=true", subject_path(subject));
             self.call::<Verdict>("POST", path, Some(schema))
         };
+
         let verdict = match ask("").await {
             // Karapace has only the check against a version.
             Err(error) if error.is_foreign_response() => ask("/latest").await,
             verdict => verdict,
         };
+
         Ok(match verdict.map_err(in_subject(subject))? {
             Verdict { is_compatible: true, .. } => Vec::new(),
             Verdict { messages: Some(reasons), .. } if !reasons.is_empty() => reasons,
@@ -250,6 +255,7 @@ impl SchemaRegistry {
             Ok(deleted) if permanent => {
                 version.and(deleted.first().copied().map(Version::Number)).or(version)
             }
+            // The subject or version may be soft-deleted already.
             Err(error)
                 if permanent
                     && error.kind() == ErrorKind::NotFound
@@ -259,6 +265,7 @@ impl SchemaRegistry {
             }
             result => return result,
         };
+
         self.send_delete(subject, version, "?permanent=true").await
     }
 
@@ -290,12 +297,14 @@ impl SchemaRegistry {
             #[serde(rename = "compatibilityLevel")]
             level: Option<String>,
         }
+
         let path = format!("/config/{}?defaultToGlobal=true", url_encode(subject).expose());
         match self.call("GET", path, None).await {
             Ok(Config { level: Some(level) }) => return Ok(level),
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+
         let global: Config = self.call("GET", "/config".to_owned(), None).await?;
         global.level.ok_or_else(|| {
             Error::new(ErrorKind::NotFound, "the registry has no compatibility level")
@@ -325,6 +334,7 @@ impl SchemaRegistry {
         if self.settings().auto_registers {
             parsed.check_names()?;
         }
+
         let format = parsed.format();
         let mut known = Vec::new();
         for (name, text) in parsed.references() {
@@ -335,6 +345,7 @@ impl SchemaRegistry {
             let version = self.look_up(name, &schema).await?.version;
             known.push(Reference { name: name.clone(), subject: name.clone(), version });
         }
+
         with_references(format, parsed.text(), &known)
     }
 }
@@ -371,6 +382,7 @@ impl SchemaRegistry {
         if let Some(known) = self.0.schemas.with(&id, Arc::clone) {
             return Ok(known);
         }
+
         let registry = self.clone();
         let load = async move {
             let Stored { id: number, schema, .. } = registry.get_schema(id).await?;
@@ -378,6 +390,7 @@ impl SchemaRegistry {
                 Ok(()) => registry.parse(&schema).await,
                 Err(error) => Err(error),
             };
+
             match parsed {
                 // Do not cache this error permanently: the registry may come back, or a missing
                 // reference may still be registered.
@@ -388,6 +401,7 @@ impl SchemaRegistry {
                 }),
             }
         };
+
         Box::pin(self.0.schemas.get(self.worker(), id, Box::pin(load))).await
     }
 
@@ -434,12 +448,11 @@ impl SchemaRegistry {
             text: schema.format.standard_text(&schema.text).into(),
             ..schema.clone()
         });
-        let body = sent
-            .as_ref()
-            .map(serde_json::to_vec)
-            .transpose()
-            .map_err(Error::invalid_schema)?
-            .unwrap_or_default();
+        let body = match &sent {
+            Some(schema) => serde_json::to_vec(schema).map_err(Error::invalid_schema)?,
+            None => Vec::new(),
+        };
+
         let registry = self.clone();
         self.worker()
             .run(Box::pin(async move { registry.0.rest.call(method, &path, &body).await }))
@@ -472,6 +485,7 @@ impl SchemaRegistry {
                         "the references have more than {REFERENCE_DEPTH_MAX} levels"
                     )));
                 }
+
                 let (version, query) = if *version < 0 {
                     (Version::Latest, "")
                 } else {
@@ -487,6 +501,7 @@ impl SchemaRegistry {
                         error.with_kind(kind).context(format_args!("reference `{name}`"))
                     })?;
                 check_size(&stored.schema.text, &found.texts)?;
+
                 found.seen.push(reference.clone());
                 found.open.push(reference.clone());
                 self.resolve(&stored.schema, found).await?;

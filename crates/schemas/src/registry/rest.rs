@@ -1,4 +1,5 @@
-//! [`Rest`]: sends requests to a registry, and decides what their failures mean. Confluent: `RestService`.
+//! [`Rest`]: sends requests to a registry, and decides what their failures mean. Confluent:
+//! `RestService`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -39,8 +40,13 @@ struct Server {
 
 struct OAuth {
     endpoint: Arc<TokenEndpoint>,
-    /// The header's value, and when to get a new one.
-    token: Mutex<Option<(Secret, SystemTime)>>,
+    token: Mutex<Option<CachedToken>>,
+}
+
+struct CachedToken {
+    /// The value of the header `Authorization`.
+    authorization: Secret,
+    refresh_at: SystemTime,
 }
 
 #[derive(Deserialize)]
@@ -67,28 +73,29 @@ impl Rest {
         let Settings { credentials: given, ssl, connect_timeout, read_timeout, .. } = settings;
         let client = |url: &str, name: &str| {
             let invalid = |error| Error::config(format_args!("`{name}`: {error}"));
-            if !["http://", "https://"]
+            let has_scheme = ["http://", "https://"]
                 .iter()
-                .any(|scheme| url.to_ascii_lowercase().starts_with(scheme))
-            {
+                .any(|scheme| url.to_ascii_lowercase().starts_with(scheme));
+            if !has_scheme {
                 return Err(invalid(SecurityError::new(
                     "expected http://HOST:PORT or https://HOST:PORT",
                 )));
             }
             HttpClient::new(url, ssl, *connect_timeout, *read_timeout).map_err(invalid)
         };
+
         // If no source is configured, whichever credentials are set are used.
         let source = (given.bearer_source.or(given.basic_source))
             .or(given.issuer_url.as_ref().map(|_| CredentialSource::OAuth))
             .or(given.token.as_ref().map(|_| CredentialSource::StaticToken))
             .or(given.user_info.as_ref().map(|_| CredentialSource::UserInfo));
+
         let mut authorization = None;
         let mut oauth = None;
         match source {
             Some(CredentialSource::UserInfo) => {
-                authorization = Some(basic(
-                    required(given.user_info.as_ref(), "basic.auth.user.info")?.as_ref(),
-                ));
+                let user_info = required(given.user_info.as_ref(), "basic.auth.user.info")?;
+                authorization = Some(basic(user_info.as_ref()));
             }
             Some(CredentialSource::StaticToken) => {
                 authorization = Some(bearer(&required(given.token.as_ref(), "bearer.auth.token")?));
@@ -111,15 +118,19 @@ impl Rest {
             }
             Some(CredentialSource::Url) | None => {}
         }
+
         let mut servers = Vec::new();
         let mut urls = Vec::new();
         for url in required(settings.urls.as_ref(), "schema.registry.url")?.expose().split(',') {
             let (scheme, rest) = url.trim().split_once("://").unwrap_or(("", url));
-            let (user_info, rest) =
-                rest.rsplit_once('@').map_or((None, rest), |(user, rest)| (Some(user), rest));
+            let (user_info, rest) = match rest.rsplit_once('@') {
+                Some((user_info, rest)) => (Some(user_info), rest),
+                None => (None, rest),
+            };
             let url = format!("{scheme}://{}", rest.trim_end_matches('/'));
             let own = user_info
                 .map(|text| basic(Secret::new(Vec::from_iter(percent_decode_str(text))).as_ref()));
+
             let mut http = client(&url, "schema.registry.url")?;
             if let Some((host, port)) = &settings.socks5_proxy {
                 http = http.with_socks5_proxy(host, *port);
@@ -127,6 +138,7 @@ impl Rest {
             servers.push(Server { http, authorization: authorization.clone().or(own) });
             urls.push(url);
         }
+
         let headers = [
             ("Content-Type", Some(CONTENT_TYPE.into())),
             ("target-sr-cluster", given.logical_cluster.clone()),
@@ -151,18 +163,17 @@ impl Rest {
     ) -> Result<T> {
         let _permit = self.permits.acquire().await;
         let token = self.token().await?;
+
         let first = self.current.load(Ordering::Relaxed);
         let mut attempts = 0;
         loop {
             let index = (first + attempts) % self.servers.len();
             let Server { http, authorization } = &self.servers[index];
             let mut headers = self.headers.clone();
-            headers.extend(
-                token
-                    .clone()
-                    .or_else(|| authorization.clone())
-                    .map(|value| ("Authorization", value)),
-            );
+            if let Some(value) = token.as_ref().or(authorization.as_ref()) {
+                headers.push(("Authorization", value.clone()));
+            }
+
             let request = HttpRequest {
                 method,
                 path,
@@ -170,8 +181,10 @@ impl Rest {
                 body,
                 response_bytes_max: RESPONSE_BYTES_MAX,
             };
+
             let result = match http.send(request).await {
                 Ok(response) => {
+                    // The token may have been revoked, so the next call fetches a new one.
                     if let (401, Some(oauth)) = (response.status, &self.oauth) {
                         *oauth.token.lock().await = None;
                     }
@@ -179,6 +192,7 @@ impl Rest {
                 }
                 Err(error) => Err(unusable(&error).context("cannot reach the schema registry")),
             };
+
             attempts += 1;
             if attempts == self.servers.len() || !result.as_ref().is_err_and(Error::is_unavailable)
             {
@@ -192,7 +206,7 @@ impl Rest {
         let Some(oauth) = &self.oauth else { return Ok(None) };
         let mut token = oauth.token.lock().await;
         let now = SystemTime::now();
-        if token.as_ref().is_none_or(|(_, refresh_at)| now >= *refresh_at) {
+        if token.as_ref().is_none_or(|cached| now >= cached.refresh_at) {
             let endpoint = Arc::clone(&oauth.endpoint);
             let fetched = tokio::task::spawn_blocking(move || endpoint.fetch()).await;
             let fetched =
@@ -200,10 +214,15 @@ impl Rest {
             let fetched = fetched.map_err(|error| {
                 unusable(&error).context("cannot get a token for the schema registry")
             })?;
+
             let lifetime = fetched.expires_at.duration_since(now).unwrap_or_default();
-            *token = Some((bearer(&fetched.value), now + lifetime / 5 * 4));
+            *token = Some(CachedToken {
+                authorization: bearer(&fetched.value),
+                refresh_at: now + lifetime / 5 * 4,
+            });
         }
-        Ok(token.as_ref().map(|(value, _)| value.clone()))
+
+        Ok(token.as_ref().map(|cached| cached.authorization.clone()))
     }
 }
 
@@ -229,6 +248,7 @@ fn interpret<T: DeserializeOwned>(
              a registry: check its URL"
         ))
     };
+
     if (200..300).contains(&status) {
         if !response.is_complete && matches!(body.first(), Some(b'{' | b'[')) {
             return Err(failure(
@@ -238,11 +258,13 @@ fn interpret<T: DeserializeOwned>(
         }
         return serde_json::from_slice(body).map_err(|_| not_a_registry());
     }
+
     let refusal = serde_json::from_slice::<Refusal>(body).ok();
-    let reason =
-        refusal.as_ref().map_or(format!("HTTP {status}"), |Refusal { error_code, message }| {
-            format!("{message} (error {error_code})")
-        });
+    let reason = match &refusal {
+        Some(Refusal { error_code, message }) => format!("{message} (error {error_code})"),
+        None => format!("HTTP {status}"),
+    };
+
     let kind = match (status, refusal.map(|refusal| refusal.error_code)) {
         (401 | 403 | 407, _) => {
             let text =

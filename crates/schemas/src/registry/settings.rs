@@ -163,15 +163,15 @@ impl Settings {
             // The names of librdkafka.
             (None, Some("ssl.ca.location")) => self.ssl.truststore.location = Some(value.into()),
             (None, Some("ssl.certificate.location")) => {
-                self.ssl.keystore.location = Some(value.into())
+                self.ssl.keystore.location = Some(value.into());
             }
             (None, Some("ssl.key.location")) => self.ssl.key_location = Some(value.into()),
             (None, Some(short)) => {
-                if !self
+                let is_known = self
                     .ssl
                     .set(short, value)
-                    .map_err(|error| Error::config(error).context("schema registry"))?
-                {
+                    .map_err(|error| Error::config(error).context("schema registry"))?;
+                if !is_known {
                     return Err(Error::config(format_args!(
                         "unknown setting `{}`",
                         milena::engines::printable_name(name)
@@ -195,14 +195,12 @@ fn text<'a, T: From<&'a str>>(field: &mut Option<T>, value: &'a str) -> Result<(
 /// The name of a Java class may have its package.
 fn one_of<T: Copy>(value: &str, choices: &[(&str, T)]) -> Result<T> {
     let name = value.rsplit('.').next().unwrap_or_default();
-    choices
-        .iter()
-        .find(|(known, _)| known.eq_ignore_ascii_case(name))
-        .map(|(_, choice)| *choice)
-        .ok_or_else(|| {
-            let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
-            Error::config(format_args!("`{value}` is not supported: use one of {names}"))
-        })
+    if let Some((_, choice)) = choices.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
+        return Ok(*choice);
+    }
+
+    let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
+    Err(Error::config(format_args!("`{value}` is not supported: use one of {names}")))
 }
 
 fn boolean(value: &str) -> Result<bool> {
@@ -210,10 +208,10 @@ fn boolean(value: &str) -> Result<bool> {
 }
 
 fn millis(value: &str) -> Result<Duration> {
-    let millis = value.parse::<u32>().ok().filter(|millis| *millis > 0);
-    millis
-        .map(|millis| Duration::from_millis(millis.into()))
-        .ok_or_else(|| Error::config("expected milliseconds, from 1"))
+    match value.parse::<u32>() {
+        Ok(millis @ 1..) => Ok(Duration::from_millis(millis.into())),
+        _ => Err(Error::config("expected milliseconds, from 1")),
+    }
 }
 
 fn strategy(value: &str) -> Result<SubjectStrategy> {

@@ -11,9 +11,15 @@ use tokio::task::JoinHandle;
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// The thread starts with the first task, and ends when the sender is dropped.
+/// The thread starts with the first task, and ends when the worker is dropped.
 #[derive(Default)]
-pub(crate) struct Worker(Mutex<Option<(Handle, oneshot::Sender<()>)>>);
+pub(crate) struct Worker(Mutex<Option<RunningThread>>);
+
+struct RunningThread {
+    runtime: Handle,
+    /// Dropping it ends the thread.
+    _stop: oneshot::Sender<()>,
+}
 
 impl Worker {
     pub(super) fn spawn<T: Send + 'static>(
@@ -21,11 +27,11 @@ impl Worker {
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<JoinHandle<T>> {
         let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (handle, _) = match &mut *running {
+        let thread = match &mut *running {
             Some(running) => running,
             none => none.insert(start().map_err(stopped)?),
         };
-        Ok(handle.spawn(task))
+        Ok(thread.runtime.spawn(task))
     }
 
     pub(super) async fn run<T: Send + 'static>(
@@ -39,9 +45,10 @@ impl Worker {
     }
 }
 
-fn start() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
+fn start() -> std::io::Result<RunningThread> {
     let (stop, stopped) = oneshot::channel();
     let (report, started) = std::sync::mpsc::channel();
+
     // The runtime is created on its thread, because tokio cannot drop one within a task.
     std::thread::Builder::new().name("milena-registry".into()).spawn(move || {
         match Builder::new_current_thread().enable_all().build() {
@@ -52,7 +59,9 @@ fn start() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
             Err(error) => drop(report.send(Err(error))),
         }
     })?;
-    Ok((started.recv().map_err(std::io::Error::other)??, stop))
+
+    let runtime = started.recv().map_err(std::io::Error::other)??;
+    Ok(RunningThread { runtime, _stop: stop })
 }
 
 pub(super) fn stopped(error: impl std::fmt::Display) -> Error {

@@ -82,9 +82,10 @@ impl ReadState for AvroReader {
 
     fn prepare(writer: &ParsedSchema, reader: &Self::Target) -> Result<Self> {
         let own = writer.expect_avro()?;
-        let reader = reader
-            .clone()
-            .filter(|reader| !reader.avro().is_some_and(|reader| reader.is_same(own)));
+        let reader = match reader {
+            Some(reader) if reader.avro().is_some_and(|reader| reader.is_same(own)) => None,
+            reader => reader.clone(),
+        };
         Ok(Self { writer: writer.clone(), reader })
     }
 }

@@ -19,11 +19,19 @@ struct Validator(Option<ParsedSchema>);
 
 impl Validator {
     fn of(schema: &ParsedSchema, is_on: bool) -> Result<Self> {
-        is_on.then(|| schema.prepare_validation().map(|()| schema.clone())).transpose().map(Self)
+        if !is_on {
+            return Ok(Self(None));
+        }
+
+        schema.prepare_validation()?;
+        Ok(Self(Some(schema.clone())))
     }
 
     fn validate(&self, json: &[u8]) -> Result<()> {
-        self.0.as_ref().and_then(ParsedSchema::json).map_or(Ok(()), |schema| schema.validate(json))
+        match self.0.as_ref().and_then(ParsedSchema::json) {
+            Some(schema) => schema.validate(json),
+            None => Ok(()),
+        }
     }
 }
 

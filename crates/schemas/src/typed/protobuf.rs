@@ -36,6 +36,7 @@ impl WriteState for ProtobufWriter {
                 .ok_or_else(|| Error::config("the schema is not PROTOBUF"))?
                 .message(&path)
         };
+
         let mut open = vec![(find(own)?, find(used)?)];
         let mut seen = HashSet::new();
         while let Some((own, used)) = open.pop() {
@@ -63,9 +64,9 @@ fn compare_fields(
         Kind::Sfixed64 => Kind::Fixed64,
         other => other,
     };
-    for (field, other) in
-        own.fields().filter_map(|field| used.get_field(field.number()).map(|other| (field, other)))
-    {
+
+    for field in own.fields() {
+        let Some(other) = used.get_field(field.number()) else { continue };
         match (encoding(field.kind()), encoding(other.kind())) {
             (Kind::Message(own), Kind::Message(used)) if field.is_list() == other.is_list() => {
                 open.push((own, used));
@@ -165,6 +166,7 @@ impl ProtobufDeserializer {
                     name(&reader.path)
                 )));
             }
+
             T::decode(payload).map_err(Error::invalid_record)
         })
     }

@@ -80,12 +80,14 @@ impl<P: ReadState> Readers<P> {
             original.note_unreadable();
             in_record(error, record, part)
         };
+
         let null = || {
             Error::new(ErrorKind::NoSchema, "it is null: check for that before you deserialize it")
         };
         let framed =
             data_of(record, part).ok_or_else(null).and_then(|data| Framed::new(record, part, data));
         let framed = framed.map_err(unreadable)?;
+
         let fail = |error: Error| unreadable(error.context(format_args!("schema {}", framed.id)));
         let read = |reader: &Arc<Reader<P>>| {
             read(reader.prepared.as_ref().map_err(Error::clone)?, &framed)
@@ -93,6 +95,7 @@ impl<P: ReadState> Readers<P> {
         if let Some(result) = self.cache.with(&framed.id, read) {
             return result.map_err(fail);
         }
+
         // Boxed, so that the future of the common case stays small.
         Box::pin(self.wait_for(framed.id)).await.and_then(|reader| read(&reader)).map_err(fail)
     }
@@ -132,6 +135,7 @@ async fn load<P: ReadState>(
 ) -> Result<Reader<P>> {
     let known = registry.known_schema(id).await?;
     let size = known.size();
+
     let prepare = move || match &known.parsed {
         Ok(writer) if writer.format() == P::FORMAT => P::prepare(writer, &target),
         Ok(writer) => Err(Error::invalid_record(format_args!(
@@ -141,6 +145,7 @@ async fn load<P: ReadState>(
         ))),
         Err(error) => Err(error.clone()),
     };
+
     match registry.blocking(prepare).await {
         Err(error) if error.is_unavailable() => Err(error),
         prepared => Ok(Reader { prepared, size }),
@@ -183,7 +188,10 @@ macro_rules! deserializer_methods {
         /// [unavailable](crate::Error::is_unavailable) only after [`max_wait`](Self::max_wait) has
         /// passed.
         #[inline]
-        pub fn value<T: $($bound)+>(&self, record: &impl $crate::typed::readable_record::ReadableRecord) -> impl Future<Output = Result<T>> + Send {
+        pub fn value<T: $($bound)+>(
+            &self,
+            record: &impl $crate::typed::readable_record::ReadableRecord,
+        ) -> impl Future<Output = Result<T>> + Send {
             self.readers.read(record, Part::Value, Self::decode)
         }
 
@@ -192,7 +200,10 @@ macro_rules! deserializer_methods {
         /// # Errors
         /// The same as there.
         #[inline]
-        pub fn key<T: $($bound)+>(&self, record: &impl $crate::typed::readable_record::ReadableRecord) -> impl Future<Output = Result<T>> + Send {
+        pub fn key<T: $($bound)+>(
+            &self,
+            record: &impl $crate::typed::readable_record::ReadableRecord,
+        ) -> impl Future<Output = Result<T>> + Send {
             self.readers.read(record, Part::Key, Self::decode)
         }
 

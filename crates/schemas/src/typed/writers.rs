@@ -68,10 +68,12 @@ impl<P: WriteState> Writers<P> {
             )));
         }
         schema.refuse_rules()?;
+
         if schema.references.is_empty() {
             let own = ParsedSchema::parse_registered(schema.format, &schema.text, &[])?;
             P::prepare(&own, &own, message, registry)?;
         }
+
         let source = Source {
             registry: registry.clone(),
             schema: Arc::new(schema),
@@ -96,9 +98,11 @@ impl<P: WriteState> Writers<P> {
             out.header_value.clone_from(&writer.header);
             write(&writer.prepared, &mut out.bytes)
         };
+
         if let Some(result) = cache.with(topic, &mut write) {
             return Ok(result?);
         }
+
         // Boxed, so that the future of the common case stays small.
         let load = Box::pin(self.source.clone().load(topic.to_owned(), part));
         let writer = Box::pin(cache.get(self.source.registry.worker(), topic.into(), load)).await?;
@@ -111,6 +115,7 @@ impl Source {
         let Self { registry, schema, message } = self;
         let settings = registry.settings();
         let own = registry.parse(&schema).await?;
+
         let name = own.codec().record_name(&own.codec().find_message(message.as_deref())?);
         let name = name.ok_or_else(|| {
             Error::config("the subject name strategy needs a schema with a name or a title")
@@ -121,6 +126,7 @@ impl Source {
             SubjectStrategy::TopicRecord => format!("{topic}-{}", name?),
         };
         let in_subject = |error: Error| error.context(format_args!("subject `{subject}`"));
+
         let stored: Stored = if settings.uses_latest_version {
             registry.get_version(&subject, Version::Latest, "").await?
         } else if settings.auto_registers {
@@ -132,6 +138,7 @@ impl Source {
             registry.post(&subject, "", &schema).await?
         };
         stored.schema.refuse_rules().map_err(in_subject)?;
+
         let used = match stored.schema.format {
             _ if !settings.uses_latest_version => own.clone(),
             format if format == P::FORMAT => {
@@ -141,6 +148,7 @@ impl Source {
                 return Err(in_subject(Error::config(format_args!("it has a schema in {format}"))));
             }
         };
+
         let indexes = used.codec().find_message(message.as_deref()).map_err(in_subject)?;
         let (prefix, header) = if settings.of(part).has_id_in_header {
             let guid = stored.guid.as_deref().and_then(SchemaId::parse_guid);
@@ -156,6 +164,7 @@ impl Source {
             })?;
             (SchemaId::Number(id).to_bytes(&indexes), None)
         };
+
         let size = used.size();
         let shared = registry.clone();
         let prepared = registry
