@@ -24,6 +24,13 @@ enum Class {
     StaleCoordinator,
 }
 
+/// One row of the table below.
+struct Entry {
+    name: &'static str,
+    class: Class,
+    message: &'static str,
+}
+
 macro_rules! error_codes {
     ($($name:ident = $code:literal, $class:ident, $message:literal;)*) => {
         impl ErrorCode {
@@ -35,9 +42,13 @@ macro_rules! error_codes {
             /// All codes that Kafka has, in ascending order.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            fn entry(self) -> Option<(&'static str, Class, &'static str)> {
+            fn entry(self) -> Option<Entry> {
                 match self.0 {
-                    $($code => Some((stringify!($name), Class::$class, $message)),)*
+                    $($code => Some(Entry {
+                        name: stringify!($name),
+                        class: Class::$class,
+                        message: $message,
+                    }),)*
                     _ => None,
                 }
             }
@@ -50,10 +61,12 @@ error_codes! {
     NONE = 0, Fatal, "no error";
     OFFSET_OUT_OF_RANGE = 1, Fatal, "the partition's log does not contain this offset";
     CORRUPT_MESSAGE = 2, Retriable, "the records have a wrong checksum, size or format";
-    UNKNOWN_TOPIC_OR_PARTITION = 3, InvalidMetadata, "the broker does not have this topic or partition";
+    UNKNOWN_TOPIC_OR_PARTITION = 3, InvalidMetadata,
+        "the broker does not have this topic or partition";
     INVALID_FETCH_SIZE = 4, Fatal, "the fetch size is not valid";
     LEADER_NOT_AVAILABLE = 5, InvalidMetadata, "the partition has no leader at the moment";
-    NOT_LEADER_OR_FOLLOWER = 6, InvalidMetadata, "the broker is not the partition's leader, or does not hold a replica of it";
+    NOT_LEADER_OR_FOLLOWER = 6, InvalidMetadata,
+        "the broker is not the partition's leader, or does not hold a replica of it";
     REQUEST_TIMED_OUT = 7, Retriable, "the broker did not finish within the request's timeout";
     BROKER_NOT_AVAILABLE = 8, Fatal, "the broker is not available";
     REPLICA_NOT_AVAILABLE = 9, InvalidMetadata, "the replica is not available on this broker";
@@ -63,45 +76,59 @@ error_codes! {
     NETWORK_EXCEPTION = 13, InvalidMetadata, "the connection was lost before the response";
     COORDINATOR_LOAD_IN_PROGRESS = 14, Retriable, "the coordinator is still loading its state";
     COORDINATOR_NOT_AVAILABLE = 15, StaleCoordinator, "there is no coordinator at the moment";
-    NOT_COORDINATOR = 16, StaleCoordinator, "the broker is not the coordinator of this group or transaction";
-    INVALID_TOPIC_EXCEPTION = 17, Fatal, "the topic's name is not valid, or the topic cannot be used in this way";
+    NOT_COORDINATOR = 16, StaleCoordinator,
+        "the broker is not the coordinator of this group or transaction";
+    INVALID_TOPIC_EXCEPTION = 17, Fatal,
+        "the topic's name is not valid, or the topic cannot be used in this way";
     RECORD_LIST_TOO_LARGE = 18, Fatal, "a record batch is larger than the broker accepts";
-    NOT_ENOUGH_REPLICAS = 19, Retriable, "fewer replicas are in sync than min.insync.replicas requires; nothing was written";
-    NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20, Retriable, "the records were written, but fewer replicas are in sync than min.insync.replicas \
-        requires";
+    NOT_ENOUGH_REPLICAS = 19, Retriable,
+        "fewer replicas are in sync than min.insync.replicas requires; nothing was written";
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20, Retriable,
+        "the records were written, but fewer replicas are in sync than min.insync.replicas \
+         requires";
     INVALID_REQUIRED_ACKS = 21, Fatal, "acks must be 0, 1 or -1";
     ILLEGAL_GENERATION = 22, Fatal, "the group has a newer generation";
     INCONSISTENT_GROUP_PROTOCOL = 23, Fatal, "the member has no protocol in common with the group";
     INVALID_GROUP_ID = 24, Fatal, "the group's id is not valid";
     UNKNOWN_MEMBER_ID = 25, Fatal, "the coordinator does not know this member";
-    INVALID_SESSION_TIMEOUT = 26, Fatal, "the session timeout is outside of the range that the broker allows";
+    INVALID_SESSION_TIMEOUT = 26, Fatal,
+        "the session timeout is outside of the range that the broker allows";
     REBALANCE_IN_PROGRESS = 27, Fatal, "the group is rebalancing; the member has to join again";
     INVALID_COMMIT_OFFSET_SIZE = 28, Fatal, "the offsets to commit are too large";
     TOPIC_AUTHORIZATION_FAILED = 29, Fatal, "not authorized to use this topic";
     GROUP_AUTHORIZATION_FAILED = 30, Fatal, "not authorized to use this group";
     CLUSTER_AUTHORIZATION_FAILED = 31, Fatal, "not authorized to do this on the cluster";
-    INVALID_TIMESTAMP = 32, Fatal, "a record's timestamp is outside of the range that the topic allows";
+    INVALID_TIMESTAMP = 32, Fatal,
+        "a record's timestamp is outside of the range that the topic allows";
     UNSUPPORTED_SASL_MECHANISM = 33, Fatal, "the broker does not offer this SASL mechanism";
     ILLEGAL_SASL_STATE = 34, Fatal, "the request does not match the state of the SASL exchange";
     UNSUPPORTED_VERSION = 35, Fatal, "the broker does not support this version of the API";
     TOPIC_ALREADY_EXISTS = 36, Fatal, "a topic with this name exists already";
     INVALID_PARTITIONS = 37, Fatal, "the number of partitions is not valid";
-    INVALID_REPLICATION_FACTOR = 38, Fatal, "the replication factor is not valid, or greater than the number of brokers";
+    INVALID_REPLICATION_FACTOR = 38, Fatal,
+        "the replication factor is not valid, or greater than the number of brokers";
     INVALID_REPLICA_ASSIGNMENT = 39, Fatal, "the assignment of replicas is not valid";
     INVALID_CONFIG = 40, Fatal, "a configuration value is not valid";
     NOT_CONTROLLER = 41, StaleController, "the broker is not the active controller";
     INVALID_REQUEST = 42, Fatal, "the request is malformed or contradicts itself";
-    UNSUPPORTED_FOR_MESSAGE_FORMAT = 43, Fatal, "the message format of the log does not support this request";
+    UNSUPPORTED_FOR_MESSAGE_FORMAT = 43, Fatal,
+        "the message format of the log does not support this request";
     POLICY_VIOLATION = 44, Fatal, "a policy of the cluster forbids this";
-    OUT_OF_ORDER_SEQUENCE_NUMBER = 45, Fatal, "the batch's sequence number does not follow the last one written";
+    OUT_OF_ORDER_SEQUENCE_NUMBER = 45, Fatal,
+        "the batch's sequence number does not follow the last one written";
     DUPLICATE_SEQUENCE_NUMBER = 46, Fatal, "the batch has been written before";
     INVALID_PRODUCER_EPOCH = 47, Fatal, "the producer's epoch is older than the current one";
     INVALID_TXN_STATE = 48, Fatal, "the transaction's state does not allow this";
-    INVALID_PRODUCER_ID_MAPPING = 49, Fatal, "the producer id does not belong to the transactional id";
-    INVALID_TRANSACTION_TIMEOUT = 50, Fatal, "the transaction timeout is larger than the broker allows";
-    CONCURRENT_TRANSACTIONS = 51, Retriable, "another operation on the same transaction is still in progress";
-    TRANSACTION_COORDINATOR_FENCED = 52, Fatal, "the sender is no longer the transaction's coordinator";
-    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53, Fatal, "not authorized to use this transactional id";
+    INVALID_PRODUCER_ID_MAPPING = 49, Fatal,
+        "the producer id does not belong to the transactional id";
+    INVALID_TRANSACTION_TIMEOUT = 50, Fatal,
+        "the transaction timeout is larger than the broker allows";
+    CONCURRENT_TRANSACTIONS = 51, Retriable,
+        "another operation on the same transaction is still in progress";
+    TRANSACTION_COORDINATOR_FENCED = 52, Fatal,
+        "the sender is no longer the transaction's coordinator";
+    TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53, Fatal,
+        "not authorized to use this transactional id";
     SECURITY_DISABLED = 54, Fatal, "the cluster has no security enabled";
     OPERATION_NOT_ATTEMPTED = 55, Fatal, "the broker did not process this part of the request";
     KAFKA_STORAGE_ERROR = 56, InvalidMetadata, "the broker's disk failed on this partition";
@@ -111,16 +138,20 @@ error_codes! {
     REASSIGNMENT_IN_PROGRESS = 60, Fatal, "a reassignment of the partition is in progress";
     DELEGATION_TOKEN_AUTH_DISABLED = 61, Fatal, "delegation tokens are not enabled";
     DELEGATION_TOKEN_NOT_FOUND = 62, Fatal, "there is no such delegation token";
-    DELEGATION_TOKEN_OWNER_MISMATCH = 63, Fatal, "the delegation token belongs to another principal";
-    DELEGATION_TOKEN_REQUEST_NOT_ALLOWED = 64, Fatal, "delegation tokens cannot be requested over this connection";
-    DELEGATION_TOKEN_AUTHORIZATION_FAILED = 65, Fatal, "not authorized to use this delegation token";
+    DELEGATION_TOKEN_OWNER_MISMATCH = 63, Fatal,
+        "the delegation token belongs to another principal";
+    DELEGATION_TOKEN_REQUEST_NOT_ALLOWED = 64, Fatal,
+        "delegation tokens cannot be requested over this connection";
+    DELEGATION_TOKEN_AUTHORIZATION_FAILED = 65, Fatal,
+        "not authorized to use this delegation token";
     DELEGATION_TOKEN_EXPIRED = 66, Fatal, "the delegation token has expired";
     INVALID_PRINCIPAL_TYPE = 67, Fatal, "this type of principal is not supported";
     NON_EMPTY_GROUP = 68, Fatal, "the group still has members";
     GROUP_ID_NOT_FOUND = 69, Fatal, "there is no such group";
     FETCH_SESSION_ID_NOT_FOUND = 70, Retriable, "the broker has no such fetch session";
     INVALID_FETCH_SESSION_EPOCH = 71, Retriable, "the fetch session's epoch is not the next one";
-    LISTENER_NOT_FOUND = 72, InvalidMetadata, "the partition's leader has no listener with this name";
+    LISTENER_NOT_FOUND = 72, InvalidMetadata,
+        "the partition's leader has no listener with this name";
     TOPIC_DELETION_DISABLED = 73, Fatal, "topics cannot be deleted on this cluster";
     FENCED_LEADER_EPOCH = 74, InvalidMetadata, "the leader epoch is older than the broker's";
     UNKNOWN_LEADER_EPOCH = 75, Retriable, "the leader epoch is newer than the broker's";
@@ -131,14 +162,17 @@ error_codes! {
     PREFERRED_LEADER_NOT_AVAILABLE = 80, InvalidMetadata, "the preferred leader is not available";
     GROUP_MAX_SIZE_REACHED = 81, Fatal, "the group is full";
     FENCED_INSTANCE_ID = 82, Fatal, "another member uses this group instance id now";
-    ELIGIBLE_LEADERS_NOT_AVAILABLE = 83, InvalidMetadata, "no replica may become the partition's leader";
+    ELIGIBLE_LEADERS_NOT_AVAILABLE = 83, InvalidMetadata,
+        "no replica may become the partition's leader";
     ELECTION_NOT_NEEDED = 84, InvalidMetadata, "the partition needs no election";
     NO_REASSIGNMENT_IN_PROGRESS = 85, Fatal, "no reassignment of the partition is in progress";
     GROUP_SUBSCRIBED_TO_TOPIC = 86, Fatal, "the group is still subscribed to the topic";
     INVALID_RECORD = 87, Fatal, "a record is not valid; the batch was rejected";
-    UNSTABLE_OFFSET_COMMIT = 88, Retriable, "some offsets of the group are part of an open transaction";
+    UNSTABLE_OFFSET_COMMIT = 88, Retriable,
+        "some offsets of the group are part of an open transaction";
     THROTTLING_QUOTA_EXCEEDED = 89, Retriable, "the quota is exceeded";
-    PRODUCER_FENCED = 90, Fatal, "another producer with the same transactional id has replaced this one";
+    PRODUCER_FENCED = 90, Fatal,
+        "another producer with the same transactional id has replaced this one";
     RESOURCE_NOT_FOUND = 91, Fatal, "the resource does not exist";
     DUPLICATE_RESOURCE = 92, Fatal, "the request contains the same resource twice";
     UNACCEPTABLE_CREDENTIAL = 93, Fatal, "the credential is not acceptable";
@@ -154,11 +188,13 @@ error_codes! {
     INCONSISTENT_TOPIC_ID = 103, InvalidMetadata, "the topic id differs from the one in the log";
     INCONSISTENT_CLUSTER_ID = 104, Fatal, "the cluster's id is not the expected one";
     TRANSACTIONAL_ID_NOT_FOUND = 105, Fatal, "there is no such transactional id";
-    FETCH_SESSION_TOPIC_ID_ERROR = 106, Retriable, "the fetch session mixes topic names and topic ids";
+    FETCH_SESSION_TOPIC_ID_ERROR = 106, Retriable,
+        "the fetch session mixes topic names and topic ids";
     INELIGIBLE_REPLICA = 107, Fatal, "a replica cannot be in the new ISR";
     NEW_LEADER_ELECTED = 108, Fatal, "the partition was changed and has a new leader";
     OFFSET_MOVED_TO_TIERED_STORAGE = 109, Fatal, "the offset is in tiered storage";
-    FENCED_MEMBER_EPOCH = 110, Fatal, "the member's epoch is fenced; it must stop using its partitions and join again";
+    FENCED_MEMBER_EPOCH = 110, Fatal,
+        "the member's epoch is fenced; it must stop using its partitions and join again";
     UNRELEASED_INSTANCE_ID = 111, Fatal, "the group instance id is still used by another member";
     UNSUPPORTED_ASSIGNOR = 112, Fatal, "the group does not support this assignor";
     STALE_MEMBER_EPOCH = 113, Fatal, "the member's epoch is stale";
@@ -181,9 +217,11 @@ error_codes! {
     STREAMS_INVALID_TOPOLOGY = 130, Fatal, "the streams topology is not valid";
     STREAMS_INVALID_TOPOLOGY_EPOCH = 131, Fatal, "the streams topology's epoch is not valid";
     STREAMS_TOPOLOGY_FENCED = 132, Fatal, "the streams topology's epoch is out of date";
-    SHARE_SESSION_LIMIT_REACHED = 133, Retriable, "the broker has reached its limit of share sessions";
+    SHARE_SESSION_LIMIT_REACHED = 133, Retriable,
+        "the broker has reached its limit of share sessions";
     GROUP_DELETION_FAILED = 134, Fatal, "the group was not deleted";
-    STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED = 135, Fatal, "the description of the streams topology was not updated";
+    STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED = 135, Fatal,
+        "the description of the streams topology was not updated";
     CONTROLLER_ID_NOT_REGISTERED = 136, Fatal, "there is no registered controller with this id";
 }
 
@@ -195,18 +233,18 @@ impl ErrorCode {
 
     /// Kafka's name of the code. `UNKNOWN_ERROR_CODE` for an unknown code.
     pub fn name(self) -> &'static str {
-        self.entry().map_or("UNKNOWN_ERROR_CODE", |(name, _, _)| name)
+        self.entry().map_or("UNKNOWN_ERROR_CODE", |entry| entry.name)
     }
 
     /// The meaning of the code, as a sentence without a full stop.
     pub fn message(self) -> &'static str {
-        self.entry().map_or("the broker returned an unknown error code", |(_, _, message)| message)
+        self.entry().map_or("the broker returned an unknown error code", |entry| entry.message)
     }
 
     /// Whether the same request may succeed later (Kafka's `RetriableException`). Unknown codes are
     /// not retriable, as in Kafka, which treats them as `UNKNOWN_SERVER_ERROR`.
     pub fn is_retriable(self) -> bool {
-        self.entry().is_some_and(|(_, class, _)| class != Class::Fatal)
+        self.entry().is_some_and(|entry| entry.class != Class::Fatal)
     }
 
     /// Whether this is UNKNOWN_SERVER_ERROR, or a code that this version does not know. Kafka's
@@ -217,19 +255,22 @@ impl ErrorCode {
 
     /// Whether the client must refresh its metadata (Kafka's `InvalidMetadataException`).
     pub fn is_invalid_metadata(self) -> bool {
-        self.entry().is_some_and(|(_, class, _)| class == Class::InvalidMetadata)
+        self.has_class(Class::InvalidMetadata)
     }
 
     /// Whether new metadata may help, because the request went to the wrong broker:
     /// [`is_invalid_metadata`](Self::is_invalid_metadata), or the controller has changed.
     pub fn refreshes_metadata(self) -> bool {
-        self.is_invalid_metadata()
-            || self.entry().is_some_and(|(_, class, _)| class == Class::StaleController)
+        self.is_invalid_metadata() || self.has_class(Class::StaleController)
     }
 
     /// Whether the client must look up the coordinator of the group or transaction again.
     pub fn is_stale_coordinator(self) -> bool {
-        self.entry().is_some_and(|(_, class, _)| class == Class::StaleCoordinator)
+        self.has_class(Class::StaleCoordinator)
+    }
+
+    fn has_class(self, class: Class) -> bool {
+        self.entry().is_some_and(|entry| entry.class == class)
     }
 }
 

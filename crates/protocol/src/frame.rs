@@ -52,6 +52,7 @@ impl Frame {
             len: len - LENGTH_PREFIX,
             max,
         })?;
+
         enc.patch_first_i32(size);
         Ok(Self { chunks: enc.finish(), len })
     }
@@ -68,19 +69,23 @@ pub fn encode_request<R: Request>(
     client_id: Option<&str>,
 ) -> Result<Frame, EncodeError> {
     let mut enc = Encoder::with_capacity(INITIAL_CAPACITY);
+    // Space for the length, which `Frame::finish` fills in.
     enc.i32(0);
+
     enc.i16(R::API_KEY as i16);
     enc.i16(version);
     enc.i32(correlation_id);
-    let header = R::API_KEY.request_header_version(version);
-    if header >= 1 {
+    let header_version = R::API_KEY.request_header_version(version);
+    if header_version >= 1 {
         // Never a compact string, so that all brokers can decode the header of an ApiVersions
         // request (KIP-511).
         enc.nullable_string(client_id, false, "RequestHeader.client_id")?;
     }
-    if header >= 2 {
+    if header_version >= 2 {
+        // The number of tagged fields.
         enc.unsigned_varint(0);
     }
+
     request.encode(&mut enc, version)?;
     Frame::finish(enc)
 }
@@ -96,11 +101,15 @@ pub fn encode_response<M: Message>(
     body: &M,
 ) -> Result<Frame, EncodeError> {
     let mut enc = Encoder::with_capacity(INITIAL_CAPACITY);
+    // Space for the length, which `Frame::finish` fills in.
     enc.i32(0);
+
     enc.i32(correlation_id);
     if api.response_header_version(version) >= 1 {
+        // The number of tagged fields.
         enc.unsigned_varint(0);
     }
+
     body.encode(&mut enc, version)?;
     Frame::finish(enc)
 }
@@ -148,17 +157,20 @@ pub fn decode_request_head(dec: &mut Decoder) -> Result<RequestHead, DecodeError
         client_id: None,
     };
     let Some(api) = head.api() else { return Ok(head) };
-    let rest = decode_client_id(dec, api.request_header_version(head.api_version));
-    head.client_id = if head.supported().is_some() { rest? } else { rest.unwrap_or_default() };
+
+    // An unknown version may have a header that we do not know, so an error is ignored there.
+    let client_id = decode_client_id(dec, api.request_header_version(head.api_version));
+    head.client_id =
+        if head.supported().is_some() { client_id? } else { client_id.unwrap_or_default() };
     Ok(head)
 }
 
-fn decode_client_id(dec: &mut Decoder, header: i16) -> Result<Option<String>, DecodeError> {
+fn decode_client_id(dec: &mut Decoder, header_version: i16) -> Result<Option<String>, DecodeError> {
     let mut client_id = None;
-    if header >= 1 {
+    if header_version >= 1 {
         client_id = dec.nullable_string(false, "RequestHeader.client_id")?;
     }
-    if header >= 2 {
+    if header_version >= 2 {
         dec.skip_tagged_fields("RequestHeader")?;
     }
     Ok(client_id)
@@ -206,6 +218,8 @@ pub enum FrameError {
 
 impl FrameError {
     fn above_limit(prefix: [u8; LENGTH_PREFIX], len: usize, max: usize) -> Self {
+        // A TLS record starts with its type (0x15 is an alert, 0x16 a handshake) and the major
+        // version 3.
         let is_tls = matches!(prefix, [0x15 | 0x16, 3, ..]);
         let is_text = prefix.iter().all(|byte| matches!(byte, b' '..=b'~' | b'\r' | b'\n'));
         if is_tls || is_text { Self::OtherProtocol(prefix) } else { Self::TooLong { len, max } }
@@ -235,8 +249,8 @@ impl FrameReader {
     /// Removes the next frame from the start of `buffer`, and returns it without its length field.
     /// Returns `None` if the frame is not complete yet.
     ///
-    /// Then it also makes space for more data. The buffer never has more than twice the received
-    /// data plus 8 KiB, because the length may be wrong.
+    /// In that case it also makes space for more data. The buffer never has more than twice the
+    /// received data plus 8 KiB, because the length may be wrong.
     ///
     /// # Errors
     /// [`FrameError`] if the length is negative or greater than the limit.
@@ -245,11 +259,13 @@ impl FrameReader {
             buffer.reserve(RESERVE_MIN);
             return Ok(None);
         };
+
         let length = i32::from_be_bytes(*prefix);
         let len = usize::try_from(length).map_err(|_| FrameError::NegativeLength(length))?;
         if len > self.max_frame {
             return Err(FrameError::above_limit(*prefix, len, self.max_frame));
         }
+
         let missing = (LENGTH_PREFIX + len).saturating_sub(buffer.len());
         if missing > 0 {
             // Grow the buffer only when it is nearly full: `reserve` may double its size.
@@ -258,6 +274,7 @@ impl FrameReader {
             }
             return Ok(None);
         }
+
         buffer.advance(LENGTH_PREFIX);
         Ok(Some(buffer.split_to(len).freeze()))
     }

@@ -26,6 +26,7 @@ impl<'a> HostPort<'a> {
         if host.contains(':') && !host.starts_with('[') {
             return None;
         }
+
         let port = port.parse().ok().filter(|port| *port > 0)?;
         Some(Self { host: bare_host(host)?, port })
     }
@@ -45,6 +46,7 @@ impl fmt::Display for HostPort<'_> {
 pub fn bare_host(text: &str) -> Option<&str> {
     let in_brackets = text.strip_prefix('[').and_then(|text| text.strip_suffix(']'));
     let host = in_brackets.unwrap_or(text);
+
     let is_valid = if in_brackets.is_some() || host.contains(':') {
         // The address may have a zone: fe80::1%eth0.
         let address = host.split_once('%').map_or(host, |(address, _)| address);

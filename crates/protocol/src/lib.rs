@@ -15,7 +15,8 @@
 //! ```
 //! use bytes::BytesMut;
 //! use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic};
-//! use milena_protocol::{ApiKey, Decoder, FrameReader, Message, decode_request_head, encode_request};
+//! use milena_protocol::{ApiKey, Decoder, FrameReader, Message};
+//! use milena_protocol::{decode_request_head, encode_request};
 //!
 //! let topic = MetadataRequestTopic { name: Some("orders".into()), ..Default::default() };
 //! let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
@@ -23,7 +24,8 @@
 //!
 //! // The receiver: it gets bytes and splits them into frames.
 //! let mut received = BytesMut::from(&frame.to_bytes()[..]);
-//! let body = FrameReader::new(1024 * 1024).next_frame(&mut received)?.expect("the frame is complete");
+//! let reader = FrameReader::new(1024 * 1024);
+//! let body = reader.next_frame(&mut received)?.expect("the frame is complete");
 //! let mut decoder = Decoder::new(body);
 //! let head = decode_request_head(&mut decoder)?;
 //! assert_eq!((head.api(), head.correlation_id), (Some(ApiKey::Metadata), 7));

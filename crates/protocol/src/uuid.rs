@@ -41,6 +41,7 @@ impl fmt::Display for Uuid {
             };
             text.push(char::from(ALPHABET[(bits & 63) as usize]));
         }
+
         f.pad(&text)
     }
 }
@@ -59,6 +60,7 @@ impl FromStr for Uuid {
         if text.len() != TEXT_LEN {
             return Err(invalid());
         }
+
         let mut value = 0u128;
         for (index, byte) in text.bytes().enumerate() {
             let bits = ALPHABET.iter().position(|&b| b == byte).ok_or_else(invalid)? as u128;
@@ -66,6 +68,7 @@ impl FromStr for Uuid {
             // bits too.
             value = if index + 1 == TEXT_LEN { value << 2 | bits >> 4 } else { value << 6 | bits };
         }
+
         Ok(Self(value.to_be_bytes()))
     }
 }

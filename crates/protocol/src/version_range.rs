@@ -40,10 +40,12 @@ impl VersionRange {
 
 impl fmt::Display for VersionRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.is_empty(), self.min == self.max) {
-            (true, _) => f.write_str("none"),
-            (false, true) => write!(f, "{}", self.min),
-            (false, false) => write!(f, "{}-{}", self.min, self.max),
+        if self.is_empty() {
+            f.write_str("none")
+        } else if self.min == self.max {
+            write!(f, "{}", self.min)
+        } else {
+            write!(f, "{}-{}", self.min, self.max)
         }
     }
 }

@@ -133,6 +133,7 @@ impl AnyRecordBatches {
         if self.failed || self.rest.is_empty() {
             return None;
         }
+
         match AnyRecordBatch::parse(&mut self.rest.clone()) {
             Err(RecordsError::Truncated { needed, .. }) => Some(needed),
             _ => None,
@@ -147,10 +148,12 @@ impl Iterator for AnyRecordBatches {
         if self.failed || self.rest.is_empty() {
             return None;
         }
+
         let batch = AnyRecordBatch::parse(&mut self.rest);
         if matches!(batch, Err(RecordsError::Truncated { .. })) {
             return None;
         }
+
         self.failed = batch.is_err();
         Some(batch)
     }

@@ -125,6 +125,7 @@ impl RecordBatch {
     ) -> Self {
         let attributes = self.header.attributes.with_timestamp_type(timestamp_type);
         let mut header = BatchHeader { attributes, max_timestamp, ..self.header };
+
         let mut bytes = self.bytes.to_vec();
         header.crc = write_header(&mut bytes, header);
         Self { header, bytes: Bytes::from(bytes) }
@@ -145,9 +146,15 @@ impl RecordBatches {
     /// After the end of the iteration: the size of the incomplete batch in bytes, or 61 if its
     /// header is incomplete too.
     pub fn truncated(&self) -> Option<usize> {
+        if self.failed || !self.rest.has_remaining() {
+            return None;
+        }
+
         match BatchHeader::parse(&self.rest) {
-            _ if self.failed || !self.rest.has_remaining() => None,
-            Ok(header) => Some(header.size_in_bytes()).filter(|size| *size > self.rest.len()),
+            Ok(header) => {
+                let size = header.size_in_bytes();
+                (size > self.rest.len()).then_some(size)
+            }
             Err(RecordsError::Truncated { needed, .. }) => Some(needed),
             Err(_) => None,
         }
@@ -161,6 +168,7 @@ impl Iterator for RecordBatches {
         if self.failed || self.rest.is_empty() {
             return None;
         }
+
         match RecordBatch::parse(&mut self.rest) {
             Ok(batch) => Some(Ok(batch)),
             Err(RecordsError::Truncated { .. }) => None,

@@ -103,9 +103,11 @@ impl BatchBuilder {
     ) -> u32 {
         let index = self.open_record(timestamp, key, value, headers_size(headers));
         if headers.is_empty() {
+            // The header count: 0 as a varint.
             self.buffer.push(0);
             return index;
         }
+
         varint::push(&mut self.buffer, headers.len() as i64);
         push_headers(&mut self.buffer, headers);
         index
@@ -127,6 +129,7 @@ impl BatchBuilder {
         let count = (forwarded.len() + headers.len()) as i64;
         let own: usize = headers.iter().map(header_size).sum();
         let size = varint::size(count) + forwarded.encoded().len() + own;
+
         let index = self.open_record(timestamp, key, value, size);
         varint::push(&mut self.buffer, count);
         self.buffer.extend_from_slice(forwarded.encoded());
@@ -251,7 +254,7 @@ impl BatchBuilder {
     }
 
     /// Encodes a record without its headers, and reserves `headers` bytes for the headers and their
-    /// count.
+    /// count. Returns the index of the record.
     #[inline]
     fn open_record(
         &mut self,
@@ -264,6 +267,7 @@ impl BatchBuilder {
         if index == 0 {
             self.summary.base_timestamp = timestamp;
         }
+
         let delta = timestamp.wrapping_sub(self.summary.base_timestamp);
         let body = self.body_size(timestamp, nullable_size(key) + nullable_size(value) + headers);
         assert!(self.buffer.len() + body < MAX_BATCH, "a batch holds at most i32::MAX bytes");
@@ -272,6 +276,8 @@ impl BatchBuilder {
         let key_length = length_of(key);
         let value_length = length_of(value);
         let key = key.unwrap_or_default();
+
+        // Without a key, the length of the value follows at once, so one write covers both lengths.
         write_short::<FIXED>(&mut self.buffer, |room| {
             // The byte after the length has the attributes, which are unused.
             let at = varint::put(room, 0, body as i64) + 1;
@@ -326,6 +332,7 @@ impl CompressedBatch {
             base_sequence: seal.base_sequence,
             record_count: summary.record_count.cast_signed(),
         };
+
         write_header(&mut buffer, header);
         buffer
     }
@@ -409,6 +416,7 @@ pub fn reseal(
     if header.size_in_bytes() < batch.len() {
         return Err(RecordsError::malformed("bytes after the batch"));
     }
+
     out.clear();
     out.extend_from_slice(batch);
     write_header(&mut out, BatchHeader { producer_id, producer_epoch, base_sequence, ..header });
@@ -417,9 +425,12 @@ pub fn reseal(
 
 /// Writes the header to the start of a complete batch, with a new CRC. Returns the CRC.
 pub(super) fn write_header(batch: &mut [u8], mut header: BatchHeader) -> u32 {
+    // The CRC covers most of the header, so the header is written before the CRC is computed, and
+    // again with it.
     if let Some(gap) = batch.first_chunk_mut() {
         header.write(gap);
     }
+
     header.crc = checksum(batch);
     if let Some(gap) = batch.first_chunk_mut() {
         header.write(gap);
@@ -461,6 +472,7 @@ fn write_short<const N: usize>(buffer: &mut Vec<u8>, write: impl FnOnce(&mut [u8
     buffer.truncate(start + written);
 }
 
+/// Empties the buffer, except for the space that the header takes when the batch is sealed.
 fn open_gap(buffer: &mut Vec<u8>) {
     buffer.clear();
     buffer.resize(BATCH_HEADER_LEN, 0);

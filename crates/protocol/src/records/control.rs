@@ -41,6 +41,7 @@ impl ControlType {
                 "the key of a control record has a negative version",
             ));
         }
+
         Ok(match i16::from_be_bytes([t0, t1]) {
             0 => Self::Abort,
             1 => Self::Commit,
@@ -84,6 +85,7 @@ impl RecordBatch {
         if !self.is_control() {
             return Ok(None);
         }
+
         let Some(record) = self.records(CONTROL_LIMIT)?.next().transpose()? else {
             return Ok(None);
         };
@@ -111,8 +113,11 @@ impl EndTransactionMarker {
         buffer: Vec<u8>,
     ) -> Vec<u8> {
         let control_type = if self.commit { ControlType::Commit } else { ControlType::Abort };
+
+        // The value has a version of two bytes, which is 0, and then the epoch.
         let mut value = [0; 6];
         value[2..].copy_from_slice(&self.coordinator_epoch.to_be_bytes());
+
         let mut builder = BatchBuilder::new(buffer);
         builder.append(timestamp, Some(&control_type.to_key()), Some(&value), &[]);
         builder.seal(Seal {
@@ -130,9 +135,11 @@ impl EndTransactionMarker {
         /// The size limit for a decompressed control batch. Control batches are small, and brokers
         /// never compress them.
         const MAX_INFLATED_BYTES: usize = 64 * 1024;
+
         if !batch.is_control() {
             return None;
         }
+
         let record = batch.records(MAX_INFLATED_BYTES).ok()?.next()?.ok()?;
         Self::from_record(&record.key?, &record.value?).ok()
     }
@@ -151,6 +158,7 @@ impl EndTransactionMarker {
                 ));
             }
         };
+
         let Some([_, _, epoch @ ..]) = value.first_chunk::<6>().copied() else {
             return Err(RecordsError::malformed(
                 "the value of a transaction marker has fewer than 6 bytes",

@@ -41,6 +41,8 @@ impl BatchHeader {
     /// Fails if there are fewer than 61 bytes, for invalid lengths and counts, and for a message
     /// format other than 2, even if the rest of the header is missing.
     pub fn parse(bytes: &[u8]) -> Result<Self, RecordsError> {
+        // The format comes first, because a complete message of an old format can be shorter than
+        // this header.
         if let Some(&magic) = bytes.get(16)
             && magic.cast_signed() != MAGIC
         {
@@ -52,6 +54,7 @@ impl BatchHeader {
                 available: bytes.len(),
             });
         };
+
         let header = Self {
             base_offset: i64::from_be_bytes(at(bytes, 0)),
             batch_length: i32::from_be_bytes(at(bytes, 8)),
@@ -67,6 +70,7 @@ impl BatchHeader {
             base_sequence: i32::from_be_bytes(at(bytes, 53)),
             record_count: i32::from_be_bytes(at(bytes, 57)),
         };
+
         if header.batch_length < (BATCH_HEADER_LEN - LOG_OVERHEAD) as i32 {
             return Err(RecordsError::malformed(
                 "the batch length is less than the size of a header",

@@ -65,13 +65,16 @@ impl LegacyRecordBatch {
             buf.first_chunk::<LOG_OVERHEAD>().ok_or(truncated(LOG_OVERHEAD + MIN_MESSAGE_LEN))?;
         let (offset, length) = prefix.split_first_chunk::<8>().unwrap_or((&[0; 8], &[]));
         let length = length.first_chunk().map_or(-1, |length| i32::from_be_bytes(*length));
-        let length = usize::try_from(length).ok().filter(|length| *length >= MIN_MESSAGE_LEN);
-        let length =
-            length.ok_or(RecordsError::malformed("the length of a message is too small"))?;
+
+        let length = match usize::try_from(length) {
+            Ok(length) if length >= MIN_MESSAGE_LEN => length,
+            _ => return Err(RecordsError::malformed("the length of a message is too small")),
+        };
         let size = LOG_OVERHEAD + length;
         if size > buf.len() {
             return Err(truncated(size));
         }
+
         let message = LegacyMessage::parse(buf.slice(LOG_OVERHEAD..size))?;
         Ok(Self { offset: i64::from_be_bytes(*offset), bytes: buf.split_to(size), message })
     }
@@ -87,6 +90,8 @@ impl LegacyRecordBatch {
     /// [`RecordsError::BadCrc`] if it is wrong.
     pub fn check_crc(&self) -> Result<(), RecordsError> {
         let mut crc = flate2::Crc::new();
+
+        // The checksum has 4 bytes, and covers everything after itself.
         crc.update(self.bytes.get(LOG_OVERHEAD + 4..).unwrap_or_default());
         let expected = self.message.crc;
         let found = crc.sum();
@@ -120,12 +125,14 @@ impl LegacyRecordBatch {
         if codec == Compression::Zstd {
             return Err(RecordsError::malformed("message formats 0 and 1 do not support zstd"));
         }
+
         let value =
             value.as_ref().ok_or(RecordsError::malformed("a compressed message has no value"))?;
         let decompress =
             if magic == 0 { compression::decompress_format_0 } else { compression::decompress };
         let mut inflated = Vec::new();
         decompress(codec, value, limit_inflated, &mut inflated)?;
+
         let last = last_offset(&inflated)
             .ok_or(RecordsError::malformed("a compressed message contains no messages"))?;
         // Some versions of librdkafka wrote 0 as the offset of the wrapper.
@@ -136,8 +143,9 @@ impl LegacyRecordBatch {
                 "the offset of a compressed message is less than the offsets inside",
             ));
         }
-        let by_broker = attributes.timestamp_type() == TimestampType::LogAppendTime;
-        let log_append_time = by_broker.then_some(timestamp);
+
+        let is_set_by_broker = attributes.timestamp_type() == TimestampType::LogAppendTime;
+        let log_append_time = is_set_by_broker.then_some(timestamp);
         Ok(LegacyRecords { rest: compression::into_shared(inflated), base_offset, log_append_time })
     }
 }
@@ -147,9 +155,9 @@ fn last_offset(mut set: &[u8]) -> Option<i64> {
     let mut last = None;
     while let Some((offset, rest)) = set.split_first_chunk() {
         let Some((length, rest)) = rest.split_first_chunk() else { break };
-        let after =
-            usize::try_from(i32::from_be_bytes(*length)).ok().and_then(|length| rest.get(length..));
-        let Some(after) = after else { break };
+        let Ok(length) = usize::try_from(i32::from_be_bytes(*length)) else { break };
+        let Some(after) = rest.get(length..) else { break };
+
         last = Some(i64::from_be_bytes(*offset));
         set = after;
     }
@@ -166,6 +174,7 @@ impl LegacyRecords {
                 "a compressed message contains a compressed message",
             ));
         }
+
         Ok(Record {
             offset: self.base_offset.wrapping_add(offset),
             timestamp: match self.log_append_time {
@@ -186,13 +195,18 @@ impl Iterator for LegacyRecords {
         if self.rest.is_empty() {
             return None;
         }
+
         let record = self.read();
         if record.is_err() {
             self.rest.clear();
         }
+
         // Old producers could write an incomplete last message into a wrapper. Java's consumer
         // ignores it too.
-        Some(record).filter(|record| !matches!(record, Err(RecordsError::Truncated { .. })))
+        if matches!(record, Err(RecordsError::Truncated { .. })) {
+            return None;
+        }
+        Some(record)
     }
 }
 
@@ -208,6 +222,7 @@ impl LegacyMessage {
             1 => (attributes, bytes.try_get_i64()?),
             other => return Err(RecordsError::UnsupportedMagic(other)),
         };
+
         let key = take_nullable(&mut bytes)?;
         let value = take_nullable(&mut bytes)?;
         Ok(Self { crc, magic, attributes, timestamp, key, value })

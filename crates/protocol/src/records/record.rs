@@ -170,12 +170,15 @@ impl Records {
         if self.done || self.left == 0 {
             return None;
         }
+
         let mut cursor = Cursor::new(&self.body, self.at);
         let fields = Fields::read(&mut cursor).ok()?;
         if !offsets.contains(&self.offset_of(&fields)) {
             return None;
         }
-        (self.at, self.left) = (cursor.position(), self.left - 1);
+
+        self.at = cursor.position();
+        self.left -= 1;
         Some(fields)
     }
 
@@ -223,12 +226,15 @@ impl Iterator for Records {
         if self.done {
             return None;
         }
+
         if self.left == 0 {
             self.done = true;
-            return (self.at < self.body.len()).then_some(Err(RecordsError::malformed(
+            let has_trailing_bytes = self.at < self.body.len();
+            return has_trailing_bytes.then_some(Err(RecordsError::malformed(
                 "bytes after the last record of the batch",
             )));
         }
+
         self.left -= 1;
         let record = self.read();
         self.done = record.is_err();
@@ -253,12 +259,15 @@ impl Fields {
     pub(super) fn read(cursor: &mut Cursor<'_>) -> Result<Self, RecordsError> {
         let length = cursor.varint("the length of a record")?;
         let mut inside = cursor.split(length, "a record is longer than the batch")?;
+
         // The attributes of a record are unused.
         inside.u8("a record has no attributes")?;
         let timestamp_delta = inside.varlong("a record's timestamp delta")?;
         let offset_delta = inside.varint("a record's offset delta")?;
         let key = inside.nullable("a record's key")?;
         let value = inside.nullable("a record's value")?;
+
+        // The headers are only checked here. They are decoded when the caller iterates over them.
         let header_count = inside.varint("a record's header count")?;
         let start = inside.position();
         for _ in 0..header_count {
@@ -266,9 +275,11 @@ impl Fields {
         }
         let header_count = usize::try_from(header_count)
             .map_err(|_| RecordsError::malformed("a record's header count is negative"))?;
+
         if inside.remaining() > 0 {
             return Err(RecordsError::malformed("a record is shorter than its length"));
         }
+
         let headers = Span { start, end: inside.position() };
         Ok(Self { timestamp_delta, offset_delta, key, value, header_count, headers })
     }
@@ -343,10 +354,12 @@ impl Iterator for HeaderIter<'_> {
 
     fn next(&mut self) -> Option<RecordHeader> {
         self.left = self.left.checked_sub(1)?;
+
         let bytes = &self.headers.bytes;
         let mut cursor = Cursor::new(bytes, self.at);
         let (key, value) = read_header(&mut cursor).ok()?;
         self.at = cursor.position();
+
         Some(RecordHeader {
             key: HeaderKey(bytes.slice(key.start..key.end)),
             value: value.map(|span| bytes.slice(span.start..span.end)),
@@ -372,7 +385,7 @@ impl<'a> IntoIterator for &'a Headers {
 impl<'a> FromIterator<Header<'a>> for Headers {
     fn from_iter<I: IntoIterator<Item = Header<'a>>>(headers: I) -> Self {
         Self::encode(headers, |buffer, header| {
-            push_header(buffer, header.key.as_bytes(), header.value)
+            push_header(buffer, header.key.as_bytes(), header.value);
         })
     }
 }
@@ -395,6 +408,7 @@ impl<K: AsRef<str>, V: AsRef<[u8]>> FromIterator<(K, V)> for Headers {
 
 impl PartialEq for Headers {
     fn eq(&self, other: &Self) -> bool {
+        // Equal headers can have different bytes, because any negative length means null.
         self.count == other.count && (self.bytes == other.bytes || self.iter().eq(other.iter()))
     }
 }

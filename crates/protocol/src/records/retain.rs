@@ -44,21 +44,26 @@ impl RecordBatch {
                 kept.push(record);
             }
         }
+
         let has_horizon = header.attributes.has_delete_horizon();
         let horizon = if has_horizon {
             Some(header.base_timestamp)
         } else {
             // A transaction marker expires like a tombstone.
-            (self.is_control() || kept.iter().any(|record| record.value.is_none()))
-                .then_some(delete_horizon)
+            let has_tombstones =
+                self.is_control() || kept.iter().any(|record| record.value.is_none());
+            has_tombstones.then_some(delete_horizon)
         };
-        let is_whole = i32::try_from(kept.len()) == Ok(header.record_count);
+
+        let keeps_all_records = i32::try_from(kept.len()) == Ok(header.record_count);
         if kept.is_empty() {
-            return Ok(if is_whole { Retained::All } else { Retained::None });
+            return Ok(if keeps_all_records { Retained::All } else { Retained::None });
         }
-        if is_whole && horizon.is_some() == has_horizon {
+        let gains_horizon = horizon.is_some() && !has_horizon;
+        if keeps_all_records && !gains_horizon {
             return Ok(Retained::All);
         }
+
         self.rebuilt(&kept, horizon).map(Retained::Some)
     }
 
@@ -76,7 +81,7 @@ impl RecordBatch {
             record_count: 0,
             ..*self.header()
         };
-        whole(header, vec![0; BATCH_HEADER_LEN])
+        finish_batch(header, vec![0; BATCH_HEADER_LEN])
     }
 
     /// The same records with another codec, at its default level.
@@ -91,56 +96,63 @@ impl RecordBatch {
         let mut bytes = vec![0; BATCH_HEADER_LEN];
         compression::compress(codec, None, &self.body(limit_inflated)?, &mut bytes)?;
         let attributes = self.header().attributes.with_compression(codec);
-        Ok(whole(BatchHeader { attributes, ..*self.header() }, bytes))
+        Ok(finish_batch(BatchHeader { attributes, ..*self.header() }, bytes))
     }
 
+    /// Encodes the batch again with only these records. A delete horizon takes the place of the
+    /// base timestamp, so the timestamp deltas are then relative to it.
     fn rebuilt(&self, records: &[Record], horizon: Option<i64>) -> Result<Self, RecordsError> {
         let header = self.header();
         let first_timestamp =
             records.first().map_or(header.base_timestamp, |record| record.timestamp);
         let base_timestamp = horizon.unwrap_or(first_timestamp);
+
         let mut body = Vec::new();
         for record in records {
-            write(&mut body, record, header.base_offset, base_timestamp);
+            write_record(&mut body, record, header.base_offset, base_timestamp);
         }
+
         let codec = header.attributes.compression()?;
         let mut bytes = vec![0; BATCH_HEADER_LEN];
         match codec {
             Compression::None => bytes.extend_from_slice(&body),
             codec => compression::compress(codec, None, &body, &mut bytes)?,
         }
+
         let newest =
             records.iter().map(|record| record.timestamp).max().unwrap_or(header.max_timestamp);
         let attributes: Attributes = header.attributes.with_delete_horizon(horizon.is_some());
-        let by_broker = attributes.timestamp_type() == TimestampType::LogAppendTime;
+        let is_set_by_broker = attributes.timestamp_type() == TimestampType::LogAppendTime;
         let header = BatchHeader {
             attributes,
             base_timestamp,
-            max_timestamp: if by_broker { header.max_timestamp } else { newest },
+            max_timestamp: if is_set_by_broker { header.max_timestamp } else { newest },
             record_count: i32::try_from(records.len()).unwrap_or(i32::MAX),
             ..*header
         };
-        Ok(whole(header, bytes))
+        Ok(finish_batch(header, bytes))
     }
 }
 
 /// Creates a batch from these bytes. Sets the length and the CRC in the header.
-fn whole(mut header: BatchHeader, mut bytes: Vec<u8>) -> RecordBatch {
+fn finish_batch(mut header: BatchHeader, mut bytes: Vec<u8>) -> RecordBatch {
     header.batch_length = i32::try_from(bytes.len() - LOG_OVERHEAD).unwrap_or(i32::MAX);
     header.crc = write_header(&mut bytes, header);
     RecordBatch::of_parts(header, Bytes::from(bytes))
 }
 
-fn write(body: &mut Vec<u8>, record: &Record, base_offset: i64, base_timestamp: i64) {
+fn write_record(body: &mut Vec<u8>, record: &Record, base_offset: i64, base_timestamp: i64) {
     let timestamp_delta = record.timestamp.wrapping_sub(base_timestamp);
     let offset_delta = record.offset.wrapping_sub(base_offset);
     let length =
         1 + varint::size(timestamp_delta) + varint::size(offset_delta) + record.payload_size();
+
     varint::push(body, length as i64);
     // The attributes of a record are unused.
     body.push(0);
     varint::push(body, timestamp_delta);
     varint::push(body, offset_delta);
+
     for part in [&record.key, &record.value] {
         match part {
             None => varint::push(body, -1),
@@ -150,6 +162,7 @@ fn write(body: &mut Vec<u8>, record: &Record, base_offset: i64, base_timestamp: 
             }
         }
     }
+
     varint::push(body, record.headers.len() as i64);
     body.extend_from_slice(record.headers.encoded());
 }

@@ -21,6 +21,9 @@ pub fn split(
 ) -> Result<Vec<CompressedBatch>, RecordsError> {
     let codec = batch.header().attributes.compression()?;
     let records = batch.records(limit_inflated)?.collect::<Result<Vec<_>, _>>()?;
+
+    // Limit the pieces to half of the payload, so that the batch is divided even if it fits into
+    // `max_size`.
     let total: usize = records.iter().map(super::Record::payload_size).sum();
     let max_size = max_size.min(BATCH_HEADER_LEN + total / 2);
 
@@ -36,6 +39,7 @@ pub fn split(
     if !open.is_empty() {
         pieces.push(finish(open, codec, level)?);
     }
+
     Ok(pieces)
 }
 

@@ -29,12 +29,14 @@ impl RecordBatch {
     pub fn validate_records(&self, limit_inflated: usize) -> Result<RecordsInfo, RecordsError> {
         let header = self.header();
         let body = self.body(limit_inflated)?;
+
         let mut cursor = Cursor::new(&body, 0);
         let mut info = RecordsInfo {
             min_timestamp: None,
             max_timestamp: NO_TIMESTAMP,
             first_without_key: None,
         };
+
         for index in 0..header.record_count {
             let fields = Fields::read(&mut cursor).map_err(|error| error.of_record(index))?;
             if fields.offset_delta != index {
@@ -43,9 +45,11 @@ impl RecordBatch {
                     what: "the offset delta does not equal the index",
                 });
             }
+
             if fields.key.is_none() && info.first_without_key.is_none() {
                 info.first_without_key = Some(index);
             }
+
             let timestamp = header.base_timestamp.wrapping_add(fields.timestamp_delta);
             if timestamp != NO_TIMESTAMP {
                 info.min_timestamp =
@@ -53,6 +57,7 @@ impl RecordBatch {
                 info.max_timestamp = info.max_timestamp.max(timestamp);
             }
         }
+
         if cursor.remaining() > 0 {
             return Err(RecordsError::malformed("bytes after the last record of the batch"));
         }

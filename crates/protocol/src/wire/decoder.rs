@@ -141,14 +141,18 @@ impl Decoder {
         let mut value = 0u32;
         for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.fixed(field)?;
+
+            // The fifth byte has room for only the last 4 of the 32 bits.
             if shift == 28 && byte > 0x0f {
                 break;
             }
+
             value |= u32::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Ok(value);
             }
         }
+
         Err(DecodeError::VarintTooLong { field })
     }
 
@@ -160,14 +164,18 @@ impl Decoder {
         let mut value = 0u64;
         for shift in (0..=63).step_by(7) {
             let [byte] = self.fixed(field)?;
+
+            // The tenth byte has room for only the last of the 64 bits.
             if shift == 63 && byte > 1 {
                 break;
             }
+
             value |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Ok((value >> 1) as i64 ^ -((value & 1) as i64));
             }
         }
+
         Err(DecodeError::VarintTooLong { field })
     }
 
@@ -188,14 +196,12 @@ impl Decoder {
         flexible: bool,
         field: &'static str,
     ) -> Result<Option<String>, DecodeError> {
-        let length = match flexible {
-            true => self.compact_length(field)?,
-            false => self.i16(field)?.into(),
-        };
+        let length = if flexible { self.compact_length(field)? } else { self.i16(field)?.into() };
         let Some(len) = nullable(length, field)? else { return Ok(None) };
         if len > MAX_STRING {
             return Err(DecodeError::StringTooLong { field, length: len });
         }
+
         let start = self.position;
         self.advance(len, field)?;
         match std::str::from_utf8(&self.bytes[start..self.position]) {
@@ -262,8 +268,10 @@ impl Decoder {
             return Err(DecodeError::TooManyElements { field, count, remaining });
         }
         self.count_elements(count, field)?;
-        let start = remaining.min(ARRAY_RESERVE_MAX) / size_of::<T>().max(1);
-        let mut values = Vec::with_capacity(count.min(start.max(1)));
+
+        // The count comes from the peer, and a decoded element can be much larger than its bytes.
+        let reserve_limit = remaining.min(ARRAY_RESERVE_MAX) / size_of::<T>().max(1);
+        let mut values = Vec::with_capacity(count.min(reserve_limit.max(1)));
         for _ in 0..count {
             values.push(read(self)?);
         }
@@ -284,21 +292,27 @@ impl Decoder {
     ) -> Result<(), DecodeError> {
         let count = self.unsigned_varint(field)?;
         self.count_elements(count as usize, field)?;
+
         for _ in 0..count {
             let tag = self.unsigned_varint(field)?;
             let size = self.unsigned_varint(field)? as usize;
             let start = self.position;
             self.advance(size, field)?;
-            let after = self.position;
-            let end = self.end;
+            let field_end = self.position;
+
+            // Let the decoder end with the field, so that `read` cannot read past it.
+            let outer_end = self.end;
             self.position = start;
-            self.end = after;
-            if read(tag, self)? && self.remaining() > 0 {
+            self.end = field_end;
+            let is_known = read(tag, self)?;
+            if is_known && self.remaining() > 0 {
                 return Err(DecodeError::TaggedFieldSize { field, tag, unread: self.remaining() });
             }
-            self.position = after;
-            self.end = end;
+
+            self.position = field_end;
+            self.end = outer_end;
         }
+
         Ok(())
     }
 
@@ -316,10 +330,7 @@ impl Decoder {
         flexible: bool,
         field: &'static str,
     ) -> Result<Option<usize>, DecodeError> {
-        let length = match flexible {
-            true => self.compact_length(field)?,
-            false => self.i32(field)?.into(),
-        };
+        let length = if flexible { self.compact_length(field)? } else { self.i32(field)?.into() };
         nullable(length, field)
     }
 

@@ -16,9 +16,17 @@ const MAX_LENGTH: usize = i32::MAX as usize;
 pub struct Encoder {
     /// All bytes except the large byte fields.
     small: BytesMut,
-    /// The large byte fields, and their positions in `small`. The positions never decrease.
-    payloads: Vec<(usize, Bytes)>,
+    /// The large byte fields. Their positions never decrease.
+    payloads: Vec<Payload>,
     payload_bytes: usize,
+}
+
+/// A large byte field, which becomes a chunk of its own.
+#[derive(Debug)]
+struct Payload {
+    /// The position in [`Encoder::small`] at which the field belongs.
+    position: usize,
+    bytes: Bytes,
 }
 
 impl Encoder {
@@ -46,14 +54,16 @@ impl Encoder {
     pub fn finish(self) -> Vec<Bytes> {
         let small = self.small.freeze();
         let mut chunks = Vec::with_capacity(2 * self.payloads.len() + 1);
+
         let mut written = 0;
-        for (position, payload) in self.payloads {
+        for Payload { position, bytes } in self.payloads {
             if position > written {
                 chunks.push(small.slice(written..position));
                 written = position;
             }
-            chunks.push(payload);
+            chunks.push(bytes);
         }
+
         if written < small.len() {
             chunks.push(small.slice(written..));
         }
@@ -139,11 +149,13 @@ impl Encoder {
         if value.len() > MAX_STRING {
             return Err(EncodeError::TooLong { field, len: value.len(), max: MAX_STRING });
         }
+
         if flexible {
             self.unsigned_varint(value.len() as u32 + 1);
         } else {
             self.i16(value.len() as i16);
         }
+
         self.raw(value.as_bytes());
         Ok(())
     }
@@ -247,22 +259,25 @@ impl Encoder {
         write: impl FnOnce(&mut Self) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         self.unsigned_varint(tag);
+
         // The size is known only after the value is written. The value is then moved to make space
         // for the size.
         let start = self.small.len();
-        let payloads = self.payloads.len();
+        let first_payload = self.payloads.len();
         let before = self.len();
         write(self)?;
         let size = self.len() - before;
         if size > MAX_LENGTH {
             return Err(EncodeError::TooLong { field, len: size, max: MAX_LENGTH });
         }
+
+        // Append the size, and rotate it to the front of the value.
         let end = self.small.len();
         self.unsigned_varint(size as u32);
         let shift = self.small.len() - end;
         self.small[start..].rotate_right(shift);
-        for (position, _) in &mut self.payloads[payloads..] {
-            *position += shift;
+        for payload in &mut self.payloads[first_payload..] {
+            payload.position += shift;
         }
         Ok(())
     }
@@ -276,6 +291,7 @@ impl Encoder {
         if len > MAX_LENGTH {
             return Err(EncodeError::TooLong { field, len, max: MAX_LENGTH });
         }
+
         if flexible {
             self.unsigned_varint(len as u32 + 1);
         } else {
@@ -297,7 +313,7 @@ impl Encoder {
             self.raw(value);
         } else {
             self.payload_bytes += value.len();
-            self.payloads.push((self.small.len(), value.clone()));
+            self.payloads.push(Payload { position: self.small.len(), bytes: value.clone() });
         }
     }
 }

@@ -6,7 +6,12 @@ pub(super) const NO_LEVEL: i32 = 0;
 
 /// The tables and buffers of a codec, and their level. Each thread keeps them for its next batch,
 /// for as long as the thread lives. They are boxed because they are moved while they are used.
-pub(super) type CachedContext<T> = Cell<Option<(i32, Box<T>)>>;
+pub(super) type CachedContext<T> = Cell<Option<LeveledContext<T>>>;
+
+pub(super) struct LeveledContext<T> {
+    level: i32,
+    context: Box<T>,
+}
 
 /// Runs `work` with the context of this thread if it has this level, otherwise with a `new`
 /// context. Keeps the context for the next call.
@@ -16,10 +21,14 @@ pub(super) fn with_kept<T, R>(
     new: impl FnOnce() -> T,
     work: impl FnOnce(&mut T) -> R,
 ) -> R {
-    let same_level = kept.take().filter(|(kept_level, _)| *kept_level == level);
-    let mut context = same_level.map_or_else(|| Box::new(new()), |(_, context)| context);
+    let same_level = kept.take().filter(|cached| cached.level == level);
+    let mut context = match same_level {
+        Some(cached) => cached.context,
+        None => Box::new(new()),
+    };
+
     let result = work(&mut context);
-    kept.set(Some((level, context)));
+    kept.set(Some(LeveledContext { level, context }));
     result
 }
 

@@ -34,6 +34,7 @@ thread_local! {
 pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut Vec<u8>) {
     let level = level.and_then(|level| u32::try_from(level).ok()).unwrap_or(6);
     out.extend_from_slice(&HEADER);
+
     let new = || Compress::new(flate2::Compression::new(level), false);
     with_kept(&COMPRESS, level.cast_signed(), new, |deflate| {
         deflate.reset();
@@ -48,6 +49,8 @@ pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut Vec<u8>) {
             }
         }
     });
+
+    // The trailer: the checksum of the content, and its size modulo 2^32.
     out.extend_from_slice(&checksum(input).to_le_bytes());
     out.extend_from_slice(&(input.len() as u32).to_le_bytes());
 }
@@ -64,17 +67,22 @@ pub(super) fn decompress(
         || Decompress::new(false),
         |inflate| loop {
             skip_header(&mut input)?;
+
             let start = out.len();
             inflate.reset(false);
             decompress_member(inflate, &mut input, limit, left, out)?;
             let content = out.get(start..).unwrap_or_default();
             left -= content.len();
+
+            // The trailer has the checksum of the content, and its size modulo 2^32.
             if u32::from_le_bytes(take(&mut input)?) != checksum(content) {
                 return Err(failed("the checksum does not match the content"));
             }
             if u32::from_le_bytes(take(&mut input)?) != content.len() as u32 {
                 return Err(failed("the size in the trailer does not match the content"));
             }
+
+            // Another member may follow.
             if input.is_empty() {
                 return Ok(());
             }
@@ -97,12 +105,14 @@ fn decompress_member(
         // larger than the limit.
         let wanted = input.len().saturating_mul(4).max(MIN_ROOM);
         out.reserve(wanted.min((left - (out.len() - start)).saturating_add(1)));
+
         let read = inflate.total_in();
         let written = out.len();
         let status = inflate
             .decompress_vec(input, out, FlushDecompress::None)
             .map_err(|error| failed(&error.to_string()))?;
         *input = input.get(to_usize(inflate.total_in() - read)..).unwrap_or_default();
+
         if out.len() - start > left {
             out.truncate(start + left);
             return Err(RecordsError::InflatesPast { limit });
@@ -110,6 +120,8 @@ fn decompress_member(
         if status == Status::StreamEnd {
             return Ok(());
         }
+
+        // Without progress, the input has ended in the middle of the stream.
         if inflate.total_in() == read && out.len() == written {
             return Err(cut_off());
         }
@@ -122,18 +134,22 @@ fn skip_header(input: &mut &[u8]) -> Result<(), RecordsError> {
     if magic != MAGIC || method != DEFLATE || flags & RESERVED_FLAGS != 0 {
         return Err(failed("not a gzip stream"));
     }
+
     // Time of modification, extra flags, operating system.
     take::<6>(input)?;
     if flags & EXTRA_FLAG != 0 {
         let length = u16::from_le_bytes(take(input)?);
         *input = input.get(usize::from(length)..).ok_or_else(cut_off)?;
     }
+
+    // The name and the comment each end with a zero byte.
     for flag in [NAME_FLAG, COMMENT_FLAG] {
         if flags & flag != 0 {
             let end = input.iter().position(|byte| *byte == 0).ok_or_else(cut_off)?;
             *input = input.get(end + 1..).unwrap_or_default();
         }
     }
+
     if flags & HEADER_CHECKSUM_FLAG != 0 {
         let header = whole.get(..whole.len() - input.len()).unwrap_or_default();
         if u16::from_le_bytes(take(input)?) != checksum(header) as u16 {

@@ -52,20 +52,25 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&MAGIC.to_le_bytes());
     out.extend_from_slice(&descriptor);
     out.push(checksum_of(&descriptor));
+
     with_kept(&TABLE, NO_LEVEL, CompressTable::large, |table| {
         input.chunks(BLOCK).for_each(|block| compress_block(block, table, out));
     });
+
     // An empty block marks the end.
     out.extend_from_slice(&0u32.to_le_bytes());
 }
 
 fn compress_block(block: &[u8], table: &mut CompressTable, out: &mut Vec<u8>) {
+    // Each block follows its size of 4 bytes, which is filled in at the end.
     let start = out.len();
     out.resize(start + 4 + get_maximum_output_size(block.len()), 0);
     let written = out
         .get_mut(start + 4..)
         .and_then(|room| compress_into_with_table(block, room, table).ok())
         .filter(|written| *written < block.len());
+
+    // A block that compression does not make smaller is stored as it is.
     let size = match written {
         Some(written) => {
             out.truncate(start + 4 + written);
@@ -77,6 +82,7 @@ fn compress_block(block: &[u8], table: &mut CompressTable, out: &mut Vec<u8>) {
             block.len() as u32 | STORED
         }
     };
+
     if let Some(field) = out.get_mut(start..start + 4) {
         field.copy_from_slice(&size.to_le_bytes());
     }
@@ -129,22 +135,26 @@ impl Lz4Frame {
         if flags & VERSION_MASK != VERSION || flags & RESERVED_FLAG != 0 {
             return Err(failed("unknown version of the frame header"));
         }
-        let content_size = match flags & CONTENT_SIZE_FLAG {
-            0 => None,
-            _ => Some(u64::from_le_bytes(take(input)?)),
-        };
+
+        let has_content_size = flags & CONTENT_SIZE_FLAG != 0;
+        let content_size =
+            if has_content_size { Some(u64::from_le_bytes(take(input)?)) } else { None };
         if flags & DICTIONARY_FLAG != 0 {
             return Err(failed("the frame needs a dictionary, which is not supported"));
         }
+
         let descriptor = whole.get(..whole.len() - input.len()).unwrap_or_default();
         let [checksum] = take(input)?;
         if header_checksum == HeaderChecksum::Checked && checksum != checksum_of(descriptor) {
             return Err(failed("the checksum does not match the frame header"));
         }
+
+        // The codes 4 to 7 stand for 64 KiB, 256 KiB, 1 MiB and 4 MiB.
         let max_block = match block >> 4 {
             code @ 4..=7 => BLOCK << (2 * (code - BLOCK_CODE)),
             _ => return Err(failed("unknown block size")),
         };
+
         Ok(Self {
             independent: flags & INDEPENDENT_FLAG != 0,
             block_checksums: flags & BLOCK_CHECKSUM_FLAG != 0,
@@ -154,6 +164,8 @@ impl Lz4Frame {
         })
     }
 
+    /// Reads the blocks and the end of the frame from `input`, and appends their data to `out`.
+    /// `left` is the part of `limit` that is not used up yet.
     fn decompress(
         &self,
         input: &mut &[u8],
@@ -167,6 +179,7 @@ impl Lz4Frame {
             if size == 0 {
                 break;
             }
+
             let block = take_slice(input, (size & !STORED) as usize)?;
             if block.len() > self.max_block {
                 return Err(failed("a block is larger than the frame allows"));
@@ -176,6 +189,7 @@ impl Lz4Frame {
             {
                 return Err(failed("the checksum does not match the block"));
             }
+
             let before = out.len();
             if size & STORED == 0 {
                 let history = if self.independent {
@@ -191,6 +205,7 @@ impl Lz4Frame {
             }
             *left -= out.len() - before;
         }
+
         let content = out.get(start..).unwrap_or_default();
         if self.content_checksum
             && u32::from_le_bytes(take(input)?) != XxHash32::oneshot(0, content)
@@ -216,6 +231,7 @@ impl Lz4Frame {
         let start = out.len();
         let possible = self.max_block.min(block.len().saturating_mul(MAX_RATIO));
         out.resize(start + possible.min(left), 0);
+
         let (before, room) = out.split_at_mut_checked(start).unwrap_or_default();
         let history = before.get(history..).unwrap_or_default();
         match decompress_into_with_dict(block, room, history) {

@@ -34,12 +34,15 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) {
 }
 
 fn compress_block(block: &[u8], encoder: &mut Encoder, out: &mut Vec<u8>) {
+    // Each block follows its length of 4 bytes, which is filled in at the end.
     let start = out.len();
     out.resize(start + 4 + max_compress_len(block.len()), 0);
+
     // This cannot fail: the output has space for the worst case, and the input is short.
     let written =
         out.get_mut(start + 4..).map_or(0, |room| encoder.compress(block, room).unwrap_or(0));
     out.truncate(start + 4 + written);
+
     if let Some(length) = out.get_mut(start..start + 4) {
         length.copy_from_slice(&(written as u32).to_be_bytes());
     }
@@ -52,14 +55,16 @@ pub(super) fn decompress(
 ) -> Result<(), RecordsError> {
     let mut left = limit;
     if !input.starts_with(&MAGIC) {
-        return block(input, limit, &mut left, out);
+        return decompress_block(input, limit, &mut left, out);
     }
+
     let mut rest = input;
     while !rest.is_empty() {
         if rest.starts_with(&MAGIC) {
             rest = rest.get(HEADER.len()..).ok_or_else(|| failed("the header is incomplete"))?;
             continue;
         }
+
         let (length, after) = rest
             .split_first_chunk()
             .ok_or_else(|| failed("the length of a block is incomplete"))?;
@@ -67,13 +72,15 @@ pub(super) fn decompress(
         let (compressed, after) = after
             .split_at_checked(length)
             .ok_or_else(|| failed("a block is longer than the stream"))?;
-        block(compressed, limit, &mut left, out)?;
+
+        decompress_block(compressed, limit, &mut left, out)?;
         rest = after;
     }
     Ok(())
 }
 
-fn block(
+/// Appends the data of one raw block. `left` is the part of `limit` that is not used up yet.
+fn decompress_block(
     compressed: &[u8],
     limit: usize,
     left: &mut usize,
@@ -84,6 +91,7 @@ fn block(
     if length > compressed.len().saturating_mul(MAX_RATIO) {
         return Err(failed("a block claims more uncompressed bytes than it can hold"));
     }
+
     let start = out.len();
     out.resize(start + length, 0);
     let room = out.get_mut(start..).unwrap_or_default();

@@ -49,6 +49,7 @@ mod rust {
             0 => DEFAULT_LEVEL,
             level => level.max(MIN_LEVEL),
         };
+
         let new = || Compressor::new(CompressionConfig { level, ..CompressionConfig::DEFAULT });
         let result = with_kept(&COMPRESSOR, level, new, |compressor| {
             compressor.as_mut().map_err(|error| *error)?.compress(input, None, out)
@@ -56,6 +57,7 @@ mod rust {
         if input.len() > MAX_KEPT_INPUT {
             COMPRESSOR.take();
         }
+
         result.map_err(|error| RecordsError::Compress {
             codec: Compression::Zstd,
             reason: error.to_string(),
@@ -72,6 +74,7 @@ mod rust {
             Error::OutputLimit => RecordsError::InflatesPast { limit },
             error => failed(&error),
         };
+
         with_kept(&DECOMPRESSOR, NO_LEVEL, Decompressor::new, |decompressor| {
             while !input.is_empty() {
                 if let Some(content) = content_size(input, end - out.len())? {
@@ -98,8 +101,10 @@ mod rust {
         if header.window_size > MAX_WINDOW {
             return Err(failed(&"the window of the frame is larger than 128 MiB"));
         }
+
         let claimed = header.content_size.and_then(|size| usize::try_from(size).ok());
         let Some(content_size) = claimed.filter(|size| *size <= room) else { return Ok(None) };
+
         let mut blocks = input.get(header.header_len..).unwrap_or_default();
         let mut possible = 0;
         while let Some(([b0, b1, b2], rest)) = blocks.split_first_chunk() {
@@ -107,12 +112,16 @@ mod rust {
             // Bit 0 marks the last block, bits 1 and 2 are the type, and the other bits are the
             // size.
             let block = u32::from_le_bytes([*b0, *b1, *b2, 0]);
-            if block & 1 == 1 {
+            let is_last = block & 1 == 1;
+            if is_last {
                 break;
             }
-            let stored = if block >> 1 & 3 == RUN_LENGTH { 1 } else { (block >> 3) as usize };
+
+            let is_run_length = block >> 1 & 3 == RUN_LENGTH;
+            let stored = if is_run_length { 1 } else { (block >> 3) as usize };
             blocks = rest.get(stored..).unwrap_or_default();
         }
+
         if content_size > possible {
             return Err(failed(&"the content size of the frame is impossible for its blocks"));
         }
@@ -171,7 +180,8 @@ mod c {
     const MAX_KEPT_DECOMPRESSOR: usize = 4 * 1024 * 1024;
 
     thread_local! {
-        static COMPRESSOR: CachedContext<io::Result<Compressor<'static>>> = const { Cell::new(None) };
+        static COMPRESSOR: CachedContext<io::Result<Compressor<'static>>> =
+            const { Cell::new(None) };
         static DECOMPRESSOR: CachedContext<DCtx<'static>> = const { Cell::new(None) };
     }
 
@@ -185,6 +195,7 @@ mod c {
         out.reserve(compress_bound(input.len()));
         let mut end = Cursor::new(out);
         end.set_position(start);
+
         let result = with_kept(
             &COMPRESSOR,
             level,
@@ -197,6 +208,7 @@ mod c {
         if input.len() > MAX_KEPT_INPUT {
             COMPRESSOR.take();
         }
+
         result
             .map(drop)
             .map_err(|reason| RecordsError::Compress { codec: Compression::Zstd, reason })
@@ -216,6 +228,7 @@ mod c {
         if held > MAX_KEPT_DECOMPRESSOR {
             DECOMPRESSOR.take();
         }
+
         let read = read.map_err(|error| RecordsError::Decompress {
             codec: Compression::Zstd,
             reason: error.to_string(),
