@@ -1,4 +1,5 @@
-//! [`SaslServerAuthenticator`]: the login of one connection, as a state machine without sockets and clock.
+//! [`SaslServerAuthenticator`]: the login of one connection, as a state machine without sockets
+//! and clock.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -93,8 +94,10 @@ impl SaslServerAuthenticator {
     /// Returns the user, unless a login is under way or has failed. The user of a connection never
     /// changes.
     pub fn user(&self) -> Option<&str> {
-        let session = self.session.as_ref().filter(|_| matches!(self.state, LoginState::Complete));
-        session.map(|session| session.user.as_str())
+        match self.state {
+            LoginState::Complete => self.session.as_ref().map(|session| session.user.as_str()),
+            _ => None,
+        }
     }
 
     /// Returns the maximum size of the next frame while a login is under way.
@@ -135,20 +138,19 @@ impl SaslServerAuthenticator {
     }
 
     fn receive_request(&mut self, frame: &Bytes, now: Instant) -> Result<LoginStep, String> {
-        // SaslHandshake version 0 cannot start a second login (KIP-368).
+        // A SaslHandshake in version 1 starts a second login, which version 0 cannot do (KIP-368).
+        // A frame begins with the API key and the version, two bytes each.
         if frame.starts_with(&[0, ApiKey::SaslHandshake as u8, 0, 1]) {
             return self.receive_handshake(frame, false);
         }
-        if self
-            .session
-            .as_ref()
-            .and_then(|session| session.expires_at)
-            .is_some_and(|end| now >= end)
-        {
+
+        let expires_at = self.session.as_ref().and_then(|session| session.expires_at);
+        if expires_at.is_some_and(|end| now >= end) {
             return Err(
                 "the session has expired, and the client has not logged in again".to_owned()
             );
         }
+
         self.state = LoginState::Complete;
         Ok(LoginStep::Serve)
     }
@@ -164,6 +166,7 @@ impl SaslServerAuthenticator {
             self.state = LoginState::Handshake { allows_api_versions: head.supported().is_none() };
             return Ok(LoginStep::Serve);
         }
+
         let request: SaslHandshakeRequest = decode(ApiKey::SaslHandshake, &head, body)?;
         let enabled = &self.config.mechanisms;
         let mechanisms: Vec<String> =
@@ -171,6 +174,7 @@ impl SaslServerAuthenticator {
         let respond = |error_code, mechanisms| {
             encode(ApiKey::SaslHandshake, &head, &SaslHandshakeResponse { error_code, mechanisms })
         };
+
         let Some(chosen) =
             enabled.iter().find(|enabled| enabled.mechanism.name() == request.mechanism)
         else {
@@ -182,7 +186,9 @@ impl SaslServerAuthenticator {
             return Ok(LoginStep::Fail { response, reason });
         };
         let response = respond(ErrorCode::NONE, mechanisms)?;
-        let head = Some(head).filter(|head| head.api_version > 0);
+
+        // After version 0 of the handshake, the tokens travel without a header.
+        let head = if head.api_version > 0 { Some(head) } else { None };
         let attempt =
             LoginAttempt { mechanism: chosen.mechanism, max_session: chosen.max_session, head };
         self.state = LoginState::Token { attempt, exchange: chosen.start.clone() };
@@ -196,13 +202,14 @@ impl SaslServerAuthenticator {
         exchange: SaslExchange,
         context: &LoginContext<'_>,
     ) -> Result<LoginStep, String> {
-        if let Some(session) =
-            self.session.as_ref().filter(|session| session.mechanism != attempt.mechanism)
+        if let Some(session) = &self.session
+            && session.mechanism != attempt.mechanism
         {
             let old = session.mechanism.name();
             let new = attempt.mechanism.name();
             return Err(format!("the client logged in with {old}, and cannot change to {new}"));
         }
+
         let mut token = frame.clone();
         if attempt.head.is_some() {
             let (head, body) = split_request(frame)?;
@@ -210,6 +217,7 @@ impl SaslServerAuthenticator {
                 .auth_bytes;
             attempt.head = Some(head);
         }
+
         self.advance(attempt, exchange.evaluate(&token, context), context)
     }
 
@@ -231,7 +239,8 @@ impl SaslServerAuthenticator {
                 Ok(step)
             }
             Ok(SaslProgress::Done { user, token, expires_at_ms }) => {
-                if let Some(session) = self.session.as_ref().filter(|session| session.user != user)
+                if let Some(session) = &self.session
+                    && session.user != user
                 {
                     let message = format!(
                         "Cannot change principals during re-authentication from User:{} to \
@@ -240,6 +249,9 @@ impl SaslServerAuthenticator {
                     );
                     return attempt.fail(&message, &message);
                 }
+
+                // The session ends with the token or after `connections.max.reauth.ms`, whichever
+                // comes first.
                 let time_left = |end: i64| {
                     Duration::from_millis(
                         end.saturating_sub(context.now_ms).try_into().unwrap_or(0),
@@ -248,6 +260,7 @@ impl SaslServerAuthenticator {
                 let lifetime =
                     expires_at_ms.map(time_left).into_iter().chain(attempt.max_session).min();
                 let step = attempt.respond(token, lifetime)?;
+
                 let expires_at = lifetime.and_then(|lifetime| context.now.checked_add(lifetime));
                 self.session = Some(SaslSession { user, mechanism: attempt.mechanism, expires_at });
                 self.state = LoginState::Complete;
@@ -260,10 +273,12 @@ impl SaslServerAuthenticator {
 impl LoginAttempt {
     fn respond(&self, auth_bytes: Bytes, lifetime: Option<Duration>) -> Result<LoginStep, String> {
         let Some(head) = &self.head else { return Ok(LoginStep::SendBare(auth_bytes)) };
+
         // 0 would mean that the session never ends. Version 0 has no such field.
         let lifetime = lifetime.filter(|_| head.api_version > 0);
         let session_lifetime_ms = lifetime
             .map_or(0, |lifetime| lifetime.as_millis().max(1).try_into().unwrap_or(i64::MAX));
+
         let response =
             SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..Default::default() };
         encode(ApiKey::SaslAuthenticate, head, &response).map(LoginStep::Respond)
@@ -275,11 +290,11 @@ impl LoginAttempt {
             error_message: Some(message.to_owned()),
             ..Default::default()
         };
-        let response = self
-            .head
-            .as_ref()
-            .map(|head| encode(ApiKey::SaslAuthenticate, head, &response))
-            .transpose()?;
+        let response = match &self.head {
+            Some(head) => Some(encode(ApiKey::SaslAuthenticate, head, &response)?),
+            None => None,
+        };
+
         Ok(LoginStep::Fail {
             response,
             reason: format!("the login with {} failed: {reason}", self.mechanism.name()),
@@ -307,6 +322,7 @@ fn decode<M: Message>(
              security.protocol"
         ));
     }
+
     M::decode(&mut body, head.api_version)
         .map_err(|error| format!("malformed {name} request: {error}"))
 }

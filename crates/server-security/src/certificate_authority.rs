@@ -48,6 +48,7 @@ impl CertificateAuthority {
         let mut params = params(&subject, &[], default_validity())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+
         let key = P256Key::generate()?;
         let certificate = pem("CERTIFICATE", params.self_signed(&key).map_err(not_created)?.der());
         Ok(Self { issuer: Issuer::new(params, key), certificate })
@@ -84,6 +85,7 @@ impl CertificateAuthority {
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         // Python 3.13 refuses certificates without it.
         params.use_authority_key_identifier_extension = true;
+
         let key = P256Key::generate()?;
         let certificate =
             pem("CERTIFICATE", params.signed_by(&key, &self.issuer).map_err(not_created)?.der());
@@ -99,6 +101,7 @@ fn default_validity() -> Range<SystemTime> {
 fn params(subject: &str, hosts: &[&str], validity: Range<SystemTime>) -> Result<CertificateParams> {
     let hosts: Vec<String> = hosts.iter().map(|host| (*host).to_owned()).collect();
     let mut params = CertificateParams::new(hosts).map_err(not_created)?;
+
     params.distinguished_name = DistinguishedName::new();
     for part in subject.split(',') {
         let (kind, value) = match part.split_once('=') {
@@ -110,11 +113,13 @@ fn params(subject: &str, hosts: &[&str], validity: Range<SystemTime>) -> Result<
         };
         params.distinguished_name.push(kind, value);
     }
+
     let date = |time: SystemTime| {
         rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(UNIX_EPOCH).unwrap_or_default()
     };
     params.not_before = date(validity.start);
     params.not_after = date(validity.end);
+
     params.serial_number = Some(random_bytes::<16>().to_vec().into());
     params.key_identifier_method = KeyIdMethod::PreSpecified(random_bytes::<20>().to_vec());
     Ok(params)
@@ -125,8 +130,11 @@ fn not_created(error: impl std::fmt::Display) -> SecurityError {
 }
 
 fn pem(label: &str, der: &[u8]) -> String {
+    // A line of PEM has 64 characters, which encode 48 bytes. The lines are secrets, because `der`
+    // may be a private key.
     let lines: Vec<Secret> =
         der.chunks(48).map(|line| BASE64_STANDARD.encode(line).into()).collect();
+
     let mut parts = vec!["-----BEGIN ", label, "-----\n"];
     parts.extend(lines.iter().flat_map(|line| [line.expose(), "\n"]));
     parts.extend(["-----END ", label, "-----\n"]);
@@ -146,11 +154,13 @@ impl P256Key {
         let private = new_p256_key()?;
         let key =
             signing_key(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(private.expose().clone())))?;
+
         let signer = key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
         let public_key = key.public_key().and_then(|key| key.last_chunk::<65>().copied());
-        let (signer, public_key) = signer
-            .zip(public_key)
-            .ok_or_else(|| not_created("the crypto provider cannot sign with P-256"))?;
+        let (Some(signer), Some(public_key)) = (signer, public_key) else {
+            return Err(not_created("the crypto provider cannot sign with P-256"));
+        };
+
         Ok(Self { signer, public_key, pem: pem("PRIVATE KEY", private.expose()).into() })
     }
 }

@@ -76,24 +76,28 @@ impl JsonWebKeySet {
                 "the token is not signed with a supported algorithm, such as RS256 or ES256",
             )
         };
+
         let name = token.header.get("alg").and_then(Value::as_str);
         let (name, kind, scheme) = ALGORITHMS
             .into_iter()
             .find(|(known, ..)| Some(*known) == name)
             .ok_or_else(unsupported)?;
+
         let mapping = provider()?.signature_verification_algorithms.mapping;
         let (_, verifiers) =
             mapping.iter().find(|(known, _)| *known == scheme).ok_or_else(unsupported)?;
         let verifier = verifiers.first().ok_or_else(unsupported)?;
+
         let fits_no_key =
             || SecurityError::new("the token's signature does not match any key in the JWKS");
         let signature = if name.starts_with("ES") {
             // RFC 7518 fixes the size of a signature. It is checked here because the conversion to
             // DER drops leading zeros, which would let other sizes pass.
-            if !matches!(
+            let has_fixed_size = matches!(
                 (name, token.signature.len()),
                 ("ES256", 64) | ("ES384", 96) | ("ES512", 132)
-            ) {
+            );
+            if !has_fixed_size {
                 return Err(fits_no_key());
             }
             let (r, s) = token.signature.split_at(token.signature.len() / 2);
@@ -101,6 +105,7 @@ impl JsonWebKeySet {
         } else {
             token.signature.to_vec()
         };
+
         let has_signed = |key: &JsonWebKey| {
             key.kind == kind
                 && key.algorithm.as_deref().is_none_or(|algorithm| algorithm == name)
@@ -108,7 +113,7 @@ impl JsonWebKeySet {
                     .verify_signature(&key.public_key, token.signed.as_bytes(), &signature)
                     .is_ok()
         };
-        self.keys_for(token).any(has_signed).then_some(()).ok_or_else(fits_no_key)
+        if self.keys_for(token).any(has_signed) { Ok(()) } else { Err(fits_no_key()) }
     }
 }
 
@@ -116,9 +121,11 @@ impl JsonWebKey {
     fn parse(key: &Value) -> Option<Self> {
         let text = |name: &str| key[name].as_str();
         let bytes = |name| decode_base64(text(name)?);
+
         if key.get("key_ops").is_some_and(|operations| !allows_verification(operations)) {
             return None;
         }
+
         let (kind, public_key) = match (text("use").unwrap_or("sig"), text("kty")?) {
             ("sig", "RSA") if !has_roca_fingerprint(&bytes("n")?) => {
                 ("RSA", der_integers([&bytes("n")?, &bytes("e")?]))
@@ -128,6 +135,7 @@ impl JsonWebKey {
             ("sig", "OKP") => (text("crv")?, bytes("x")?),
             _ => return None,
         };
+
         let id = text("kid").map(str::to_owned);
         let algorithm = text("alg").map(str::to_owned);
         Some(Self { id, algorithm, kind: kind.to_owned(), public_key })
@@ -170,8 +178,14 @@ pub(crate) struct JwksEndpoint {
     url: String,
     ssl: SslSettings,
     refresh_interval: Duration,
-    /// The keys, and the start of the last attempt to read them.
-    latest: Mutex<(Arc<JsonWebKeySet>, Instant)>,
+    latest: Mutex<LatestKeys>,
+}
+
+#[derive(Debug, Clone)]
+struct LatestKeys {
+    keys: Arc<JsonWebKeySet>,
+    /// The start of the last attempt to read the keys, even if it failed.
+    read_at: Instant,
 }
 
 impl JwksEndpoint {
@@ -181,39 +195,49 @@ impl JwksEndpoint {
         ssl: SslSettings,
         refresh_interval: Duration,
     ) -> Result<Self, SecurityError> {
-        let latest = Mutex::new((Arc::new(read(url, &ssl)?), Instant::now()));
+        let keys = Arc::new(read(url, &ssl)?);
+        let latest = Mutex::new(LatestKeys { keys, read_at: Instant::now() });
         Ok(Self { url: url.to_owned(), ssl, refresh_interval, latest })
     }
 
     pub(crate) fn keys(&self) -> Arc<JsonWebKeySet> {
-        Arc::clone(&self.latest.lock().0)
+        Arc::clone(&self.latest.lock().keys)
     }
 
     /// Whether the keys are too old, or lack the token's key id.
     pub(crate) fn needs_refresh(&self, token: &Jwt<'_>, now: Instant) -> bool {
-        let (keys, read_at) = self.latest.lock().clone();
+        let LatestKeys { keys, read_at } = self.latest.lock().clone();
         now.saturating_duration_since(read_at) >= self.refresh_interval
             || keys.keys_for(token).next().is_none()
     }
 
     /// Reads the keys again, unless another login has done so since `needed_at`. Blocking.
     pub(crate) fn refresh(&self, needed_at: Instant) {
-        let (old_keys, read_at) = self.latest.lock().clone();
+        let LatestKeys { keys: old_keys, read_at } = self.latest.lock().clone();
         if read_at > needed_at {
             return;
         }
-        std::thread::sleep(
-            MIN_READ_INTERVAL.min(self.refresh_interval).saturating_sub(read_at.elapsed()),
-        );
+
+        let min_interval = MIN_READ_INTERVAL.min(self.refresh_interval);
+        std::thread::sleep(min_interval.saturating_sub(read_at.elapsed()));
+
         let started_at = Instant::now();
-        let keys = read(&self.url, &self.ssl)
-            .inspect_err(|error| tracing::warn!(%error, "the old keys stay in use"));
-        *self.latest.lock() = (keys.map_or(old_keys, Arc::new), started_at);
+        let keys = match read(&self.url, &self.ssl) {
+            Ok(keys) => Arc::new(keys),
+            Err(error) => {
+                tracing::warn!(%error, "the old keys stay in use");
+                old_keys
+            }
+        };
+        *self.latest.lock() = LatestKeys { keys, read_at: started_at };
     }
 }
 
 fn read(url: &str, ssl: &SslSettings) -> Result<JsonWebKeySet, SecurityError> {
-    let json = file_of(url).map_or_else(|| download(url, ssl), |path| SecretBytes::read(&path));
+    let json = match file_of(url) {
+        Some(path) => SecretBytes::read(&path),
+        None => download(url, ssl),
+    };
     json.and_then(|json| JsonWebKeySet::parse(json.expose())).map_err(|error| {
         SecurityError::new(format!(
             "cannot read the keys at sasl.oauthbearer.jwks.endpoint.url: {error}"

@@ -32,7 +32,8 @@ impl<'a> Jwt<'a> {
         let Some((header, encoded_claims)) = signed.split_once('.') else {
             bail!("the token is not a JWT: it does not have three parts");
         };
-        let header = (header.len() <= MAX_HEADER_BYTES).then_some(header).and_then(decode_object);
+
+        let header = if header.len() <= MAX_HEADER_BYTES { decode_object(header) } else { None };
         Ok(Self {
             header: header.ok_or_else(|| undecodable("header"))?,
             encoded_claims,

@@ -42,12 +42,9 @@ impl ListenerSettings {
     /// # Errors
     /// If the value is invalid.
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool> {
-        let prefixed = name.split_once('.').and_then(|(prefix, rest)| {
-            Some((prefix.to_uppercase().parse::<Mechanism>().ok()?, rest))
-        });
-        let (mechanism, name) =
-            prefixed.map_or((None, name), |(mechanism, rest)| (Some(mechanism), rest));
+        let (mechanism, name) = split_mechanism(name);
         let value = value.trim();
+
         match (mechanism, name) {
             (None, "ssl.client.auth") => {
                 self.client_auth = match value.to_lowercase().as_str() {
@@ -82,6 +79,7 @@ impl ListenerSettings {
             }
             _ => return Ok(false),
         }
+
         Ok(true)
     }
 
@@ -109,6 +107,7 @@ impl ListenerSettings {
                  {SUPPORTED_MECHANISMS}"
             );
         }
+
         let open = |&mechanism: &Mechanism| {
             let max_session =
                 self.max_sessions.get(&Some(mechanism.name())).or(self.max_sessions.get(&None));
@@ -116,6 +115,7 @@ impl ListenerSettings {
             Ok(ServerMechanism { mechanism, max_session, start: self.first_exchange(mechanism)? })
         };
         let mechanisms = self.mechanisms.iter().map(open).collect::<Result<_>>()?;
+
         Ok(SaslServerConfig {
             mechanisms,
             max_receive_bytes: self.max_receive_bytes.unwrap_or(DEFAULT_MAX_RECEIVE_BYTES),
@@ -148,20 +148,32 @@ impl ListenerSettings {
     }
 }
 
+/// Separates the mechanism from a name such as `plain.sasl.jaas.config`. A name that does not start
+/// with a mechanism is returned whole.
+fn split_mechanism(name: &str) -> (Option<Mechanism>, &str) {
+    if let Some((prefix, rest)) = name.split_once('.')
+        && let Ok(mechanism) = prefix.to_uppercase().parse()
+    {
+        return (Some(mechanism), rest);
+    }
+    (None, name)
+}
+
 fn set_for_tokens(tokens: &mut TokenSettings, name: &str, value: &str) -> Result<bool> {
     let boolean = || value.parse().map_err(|_| SecurityError::new("expected true or false"));
     let text = || (!value.is_empty()).then(|| value.to_owned());
+
     match name {
         "sasl.oauthbearer.jwks.endpoint.url" => tokens.jwks_url = text(),
         "sasl.oauthbearer.jwks.endpoint.refresh.ms" => {
             tokens.jwks_refresh_interval = Duration::from_millis(number(value)?);
         }
         "sasl.oauthbearer.expected.audience" => {
-            tokens.audiences = list(value).map(str::to_owned).collect()
+            tokens.audiences = list(value).map(str::to_owned).collect();
         }
         "sasl.oauthbearer.expected.issuer" => tokens.issuer = text(),
         "sasl.oauthbearer.allow.unverified.audience" => {
-            tokens.allows_unverified_audience = boolean()?
+            tokens.allows_unverified_audience = boolean()?;
         }
         "sasl.oauthbearer.allow.unverified.issuer" => tokens.allows_unverified_issuer = boolean()?,
         "sasl.oauthbearer.sub.claim.name" => value.clone_into(&mut tokens.subject_claim),

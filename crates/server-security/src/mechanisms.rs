@@ -103,45 +103,51 @@ impl SaslExchange {
                 let is_right = passwords.get(&login.user) == Some(&login.password);
                 finish_plain(login, is_right)
             }
-            Self::PlainOfStore => {
-                let login = PlainMessage::parse(message)?;
-                let store = context.credentials;
-                let found = [Hash::Sha256, Hash::Sha512]
-                    .into_iter()
-                    .find_map(|hash| Some((hash, store.credential(&login.user, hash)?)));
-                let (hash, credential) = found.unwrap_or((
-                    Hash::Sha256,
-                    ScramCredential::decoy(store, &login.user, Hash::Sha256),
-                ));
-                Ok(SaslProgress::Check(SlowCheck(Box::new(SlowWork::Password {
-                    login,
-                    hash,
-                    credential,
-                }))))
-            }
+            Self::PlainOfStore => start_plain_of_store(message, context.credentials),
             Self::ScramFirst(hash) => ScramServer::start(hash, message, context.credentials),
             Self::ScramFinal(server) => server.finish(message),
-            Self::Bearer(validator) => {
-                if message.split(|byte| *byte == 1).nth(MAX_BEARER_PARTS).is_some() {
-                    return Err(SecurityError::new("too many SASL extensions").into());
-                }
-                let login = InitialResponse::parse(message)?;
-                if !validator.needs_new_keys(&login.token, context.now) {
-                    return finish_bearer(&login, &validator, context.now_ms);
-                }
-                let work = SlowWork::Token {
-                    login,
-                    validator,
-                    received_at: context.now,
-                    now_ms: context.now_ms,
-                };
-                Ok(SaslProgress::Check(SlowCheck(Box::new(work))))
-            }
+            Self::Bearer(validator) => start_bearer(message, validator, context),
             Self::BearerError(reason) => {
                 Err(LoginRefusal { message: INVALID_TOKEN.to_owned(), reason })
             }
         }
     }
+}
+
+/// Prepares the check of a password against the user's SCRAM credential.
+fn start_plain_of_store(message: &[u8], store: &dyn CredentialStore) -> Evaluation {
+    let login = PlainMessage::parse(message)?;
+
+    let found = [Hash::Sha256, Hash::Sha512]
+        .into_iter()
+        .find_map(|hash| Some((hash, store.credential(&login.user, hash)?)));
+    // Always create the decoy, so that known and unknown users take the same time.
+    let decoy = ScramCredential::decoy(store, &login.user, Hash::Sha256);
+    let (hash, credential) = found.unwrap_or((Hash::Sha256, decoy));
+
+    let work = SlowWork::Password { login, hash, credential };
+    Ok(SaslProgress::Check(SlowCheck(Box::new(work))))
+}
+
+/// Checks a token at once, unless the keys of the identity provider must be read first.
+fn start_bearer(
+    message: &[u8],
+    validator: Arc<TokenValidator>,
+    context: &LoginContext<'_>,
+) -> Evaluation {
+    // The byte 1 separates the parts of the message (RFC 7628).
+    if message.split(|byte| *byte == 1).nth(MAX_BEARER_PARTS).is_some() {
+        return Err(SecurityError::new("too many SASL extensions").into());
+    }
+
+    let login = InitialResponse::parse(message)?;
+    if !validator.needs_new_keys(&login.token, context.now) {
+        return finish_bearer(&login, &validator, context.now_ms);
+    }
+
+    let work =
+        SlowWork::Token { login, validator, received_at: context.now, now_ms: context.now_ms };
+    Ok(SaslProgress::Check(SlowCheck(Box::new(work))))
 }
 
 fn check_authzid(authzid: &str, user: &str) -> Result<(), SecurityError> {
@@ -191,14 +197,17 @@ impl ScramServer {
             ))
             .into());
         }
+
         let client_first = ClientFirst::parse(message)?;
         check_authzid(&client_first.authzid, &client_first.user)?;
         if client_first.is_token {
             return Err(SecurityError::new("this broker has no delegation tokens").into());
         }
+
         // Always create the decoy, so that known and unknown users take the same time.
         let decoy = ScramCredential::decoy(store, &client_first.user, hash);
         let credential = store.credential(&client_first.user, hash).unwrap_or(decoy);
+
         let nonce = client_first.nonce.clone() + &random_text();
         let server_first =
             ServerFirst { nonce, salt: credential.salt.clone(), iterations: credential.iterations };
@@ -217,6 +226,7 @@ impl ScramServer {
     fn finish(self, message: &[u8]) -> Evaluation {
         let Self { hash, client_first, server_first, credential } = self;
         let last = ClientFinal::parse(message)?;
+
         // librdkafka before 2.6.1 repeats its own nonce in front of the broker's.
         let has_nonce = last
             .nonce
@@ -227,12 +237,15 @@ impl ScramServer {
                 SecurityError::new("the final SCRAM message belongs to another login").into()
             );
         }
+
+        // The proof is the client key XOR the signature, and the stored key is the hash of the
+        // client key (RFC 5802).
         let signed = [client_first.bare, server_first.encode(), last.without_proof].join(",");
         let signature = hash.hmac(credential.stored_key.expose(), signed.as_bytes());
         let client_key = xor(last.proof.expose(), signature.expose());
-        if last.proof.expose().len() != hash.size()
-            || hash.digest(client_key.expose()) != credential.stored_key
-        {
+        let is_proof_valid = last.proof.expose().len() == hash.size()
+            && hash.digest(client_key.expose()) == credential.stored_key;
+        if !is_proof_valid {
             let name = Mechanism::Scram(hash).name();
             let message = format!(
                 "Authentication failed during authentication due to invalid credentials with SASL \
@@ -240,6 +253,7 @@ impl ScramServer {
             );
             return Err(LoginRefusal::wrong_password(&client_first.user, message));
         }
+
         let token =
             server_final(hash.hmac(credential.server_key.expose(), signed.as_bytes()).expose())
                 .into();

@@ -29,6 +29,7 @@ pub fn subject_of(certificate: &[u8]) -> Result<String, SecurityError> {
     let subject = CertificateFields::parse(certificate).and_then(|fields| fields.subject());
     let subject =
         subject.ok_or_else(|| SecurityError::new("cannot decode the client's certificate"))?;
+
     let parts = subject
         .iter()
         .rev()
@@ -46,8 +47,10 @@ fn format_attribute(attribute: &NameAttribute<'_>) -> String {
         let digits: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
         return format!("{}=#{digits}", keyword.unwrap_or(&oid.to_string()));
     };
+
     // Java escapes more than RFC 2253 requires: each `#` and `=`, and all spaces at both ends.
-    let inner = text.len() - text.trim_start_matches(' ').len()..text.trim_end_matches(' ').len();
+    let leading_spaces = text.len() - text.trim_start_matches(' ').len();
+    let inner = leading_spaces..text.trim_end_matches(' ').len();
     let escape = |(index, c)| match c {
         ' ' if !inner.contains(&index) => format!("\\{c}"),
         '"' | '#' | '+' | ',' | ';' | '<' | '=' | '>' | '\\' => format!("\\{c}"),
@@ -95,6 +98,7 @@ impl FromStr for SslPrincipalMapper {
             if text.is_empty() {
                 return Ok(if rules.is_empty() { Self::default() } else { Self(rules) });
             }
+
             let number = rules.len() + 1;
             let invalid = |reason| {
                 SecurityError::new(format!(
@@ -115,15 +119,18 @@ fn take_rule(text: &mut &str) -> Result<MappingRule, String> {
             Err(EXPECTED.to_owned())
         };
     };
+
     let (pattern, rest) = split_at_slash(rule).ok_or(EXPECTED)?;
     let (replacement, rest) = split_at_slash(rest).ok_or(EXPECTED)?;
     *text = rest;
+
     let convert_case = match take_until_comma(text) {
         "" => str::to_owned,
         "L" => str::to_lowercase,
         "U" => str::to_uppercase,
         _ => return Err(EXPECTED.to_owned()),
     };
+
     // Compile it alone first: a pattern such as `a)|(b` would escape from the anchors.
     let anchored = Regex::new(pattern).and_then(|_| Regex::new(&format!(r"\A(?:{pattern})\z")));
     let pattern = anchored.map_err(|error| format!("invalid pattern `{pattern}`: {error}"))?;
@@ -167,15 +174,19 @@ fn expand(replacement: &str, groups: &Captures<'_>) -> String {
 
 /// Returns the group that the start of `text` refers to, and the text after the reference.
 fn split_reference<'g, 't>(text: &'t str, groups: &Captures<'g>) -> Option<(&'g str, &'t str)> {
-    let (group, rest) = match text.strip_prefix('{') {
-        Some(named) => named.split_once('}').map(|(name, rest)| (groups.name(name), rest))?,
-        None => (1..=text.bytes().take(3).take_while(u8::is_ascii_digit).count()).rev().find_map(
-            |digits| {
-                let number = text[..digits].parse().ok().filter(|number| *number < groups.len())?;
-                Some((groups.get(number), &text[digits..]))
-            },
-        )?,
+    let (group, rest) = if let Some(named) = text.strip_prefix('{') {
+        let (name, rest) = named.split_once('}')?;
+        (groups.name(name), rest)
+    } else {
+        // The longest number that names a group counts: with two groups, `$12` is group 1 and a
+        // `2`.
+        let max_digits = text.bytes().take(3).take_while(u8::is_ascii_digit).count();
+        (1..=max_digits).rev().find_map(|digits| {
+            let number = text[..digits].parse().ok().filter(|number| *number < groups.len())?;
+            Some((groups.get(number), &text[digits..]))
+        })?
     };
+
     Some((group.map_or("", |group| group.as_str()), rest))
 }
 

@@ -42,6 +42,7 @@ impl ServerTls {
             );
         };
         let provider = ssl.provider()?;
+
         // As in Kafka, a trust store must be readable even if no client has to show a certificate.
         let truststore = ssl.truststore()?;
         let verifier: Arc<dyn ClientCertVerifier> = if client_auth == SslClientAuth::None {
@@ -63,6 +64,7 @@ impl ServerTls {
                 None => error.context("ssl.truststore.certificates"),
             })?)
         };
+
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&ssl.versions())
             .map_err(invalid)?
@@ -73,6 +75,7 @@ impl ServerTls {
             // certificate.
             config.session_storage = Arc::new(NoServerSessionStorage {});
         }
+
         Ok(Self { config: Arc::new(config), mapper })
     }
 
@@ -89,11 +92,9 @@ impl ServerTls {
     pub fn user_of(&self, connection: &ServerConnection) -> Result<Option<String>> {
         let Some([certificate, ..]) = connection.peer_certificates() else { return Ok(None) };
         let subject = subject_of(certificate)?;
-        match self.mapper.user_name(&subject) {
-            None => {
-                bail!("no rule of ssl.principal.mapping.rules matches the certificate of {subject}")
-            }
-            user => Ok(user),
-        }
+        let Some(user) = self.mapper.user_name(&subject) else {
+            bail!("no rule of ssl.principal.mapping.rules matches the certificate of {subject}");
+        };
+        Ok(Some(user))
     }
 }

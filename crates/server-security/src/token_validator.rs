@@ -58,13 +58,14 @@ impl TokenValidator {
                  sasl.oauthbearer.allow.unverified.{claim}=true"
             )))
         };
+
         let endpoint = match (&settings.jwks_url, settings.is_unsecured) {
             (None, true) => None,
             (None, false) | (Some(_), true) => {
                 return Err(SecurityError::new(
                     "OAUTHBEARER needs either sasl.oauthbearer.jwks.endpoint.url or, for unsigned \
-                     tokens in tests, \
-                     sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler",
+                     tokens in tests, sasl.server.callback.handler.class=\
+                     OAuthBearerUnsecuredValidatorCallbackHandler",
                 ));
             }
             _ if settings.audiences.is_empty() && !settings.allows_unverified_audience => {
@@ -82,12 +83,11 @@ impl TokenValidator {
 
     /// Whether [`refresh_keys`](Self::refresh_keys) must run before this token is checked.
     pub(crate) fn needs_new_keys(&self, token: &Secret, now: Instant) -> bool {
-        self.endpoint.as_ref().is_some_and(|endpoint| {
-            Jwt::parse(token.expose()).is_ok_and(|token| endpoint.needs_refresh(&token, now))
-        })
+        let Some(endpoint) = &self.endpoint else { return false };
+        Jwt::parse(token.expose()).is_ok_and(|token| endpoint.needs_refresh(&token, now))
     }
 
-    /// Blocking.
+    /// Reads the keys again, unless another login has done so since `needed_at`. Blocking.
     pub(crate) fn refresh_keys(&self, needed_at: Instant) {
         if let Some(endpoint) = &self.endpoint {
             endpoint.refresh(needed_at);
@@ -104,6 +104,7 @@ impl TokenValidator {
         let require = |is_valid: bool, reason: &str| {
             if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) }
         };
+
         let token = Jwt::parse(text.expose())?;
         match &self.endpoint {
             Some(endpoint) => endpoint.keys().verify(&token)?,
@@ -126,6 +127,7 @@ impl TokenValidator {
         let time_ms = |name| {
             claim(name).as_f64().map(|seconds| (seconds * 1e3) as i64).ok_or_else(|| missing(name))
         };
+
         let skew_ms = i64::from(*clock_skew_seconds) * 1_000;
         let expires_at_ms = time_ms("exp")?;
         require(now_ms < expires_at_ms.saturating_add(skew_ms), "the token has expired")?;
@@ -140,6 +142,7 @@ impl TokenValidator {
             "the token is not valid yet",
         )?;
 
+        // The claim `aud` is one string or an array of strings (RFC 7519).
         let named =
             claim("aud").as_array().map_or(std::slice::from_ref(claim("aud")), Vec::as_slice);
         let is_named = |audience: &String| named.iter().any(|name| name == audience);
@@ -151,6 +154,7 @@ impl TokenValidator {
             issuer.as_ref().is_none_or(|issuer| claim("iss") == issuer),
             "the token's issuer is not sasl.oauthbearer.expected.issuer",
         )?;
+
         let user = claim(subject_claim).as_str().filter(|user| !user.trim().is_empty());
         Ok((user.ok_or_else(|| missing(subject_claim))?.to_owned(), expires_at_ms))
     }
