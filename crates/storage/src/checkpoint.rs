@@ -60,6 +60,7 @@ pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<BTreeMap<TopicPa
         let topic = words.next().map(str::to_owned);
         let partition = words.next().and_then(|word| word.parse().ok());
         let offset = words.next().and_then(|word| word.parse().ok());
+
         match (topic, partition, offset, words.next()) {
             (Some(topic), Some(partition), Some(offset), None) => {
                 offsets.insert(TopicPartition::new(topic, partition), offset);
@@ -83,10 +84,12 @@ pub(crate) fn read_checkpoint(fs: &dyn FileSystem, path: &Path) -> Result<Vec<St
     if lines.next().map(str::trim) != Some("0") {
         return Err(StorageError::corrupt(path, "unsupported version: the first line must be 0"));
     }
+
     let expected: usize =
         lines.next().and_then(|line| line.trim().parse().ok()).ok_or_else(|| {
             StorageError::corrupt(path, "the second line must be the number of entries")
         })?;
+
     let lines: Vec<_> = lines.filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
     if lines.len() == expected {
         Ok(lines)
@@ -110,8 +113,7 @@ pub(crate) fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<Option<Strin
 }
 
 /// The content of the clean shutdown file: Kafka's line of JSON, then one line
-/// `topic partition size aborted_transactions` for each log. The line of a damaged log ends with
-/// `damaged`.
+/// `topic partition size aborted_transactions` for each log.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct CleanShutdown {
     pub(crate) broker_epoch: Option<i64>,
@@ -136,6 +138,7 @@ impl CleanShutdown {
         let epoch = lines.next().and_then(|line| {
             line.strip_prefix(Self::BEFORE_EPOCH)?.strip_suffix('}')?.parse().ok()
         });
+
         let log = |line: &str| {
             let mut words = line.split(' ');
             let name = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
@@ -143,6 +146,7 @@ impl CleanShutdown {
             let aborted_transactions = words.next()?.parse().ok()?;
             Some((name, ClosedLog { size, aborted_transactions }))
         };
+
         Self {
             broker_epoch: epoch.filter(|epoch| *epoch >= 0),
             logs: lines.filter_map(log).collect(),
@@ -180,15 +184,20 @@ impl MetaProperties {
         let Some(text) = read_text(fs, path)? else { return Ok(None) };
         let properties = properties::parse(&text)
             .map_err(|error| StorageError::corrupt(path, error.to_string()))?;
+
         let get = |key: &str| {
             properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.trim())
         };
         let corrupt =
             |key: &str| StorageError::corrupt(path, format!("{key} is missing or invalid"));
-        if let Some(version) = get("version").filter(|version| !["0", "1"].contains(version)) {
+
+        if let Some(version) = get("version")
+            && !["0", "1"].contains(&version)
+        {
             let reason = format!("unsupported version {version}: use a newer version of Milena");
             return Err(StorageError::InvalidState(format!("{}: {reason}", path.display())));
         }
+
         Ok(Some(Self {
             cluster_id: get("cluster.id").ok_or_else(|| corrupt("cluster.id"))?.to_owned(),
             // Version 0 of the file calls it `broker.id`.
@@ -210,7 +219,8 @@ impl MetaProperties {
     pub fn write(&self, fs: &dyn FileSystem, path: &Path) -> Result<()> {
         let Self { cluster_id, node_id, directory_id } = self;
         let text = format!(
-            "#\nversion=1\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={directory_id}\n"
+            "#\nversion=1\ncluster.id={cluster_id}\nnode.id={node_id}\n\
+             directory.id={directory_id}\n"
         );
         write_file_atomically(fs, path, text.as_bytes()).at(path)
     }
@@ -228,6 +238,7 @@ pub fn read_partition_metadata(fs: &dyn FileSystem, path: &Path) -> Result<Optio
     if properties.get("version").map(|version| version.trim()) != Some("0") {
         return Err(StorageError::corrupt(path, "unsupported version: expected 0"));
     }
+
     let id = properties.get("topic_id").and_then(|id| id.trim().parse().ok());
     id.map(Some).ok_or_else(|| StorageError::corrupt(path, "topic_id is missing or invalid"))
 }

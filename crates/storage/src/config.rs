@@ -60,20 +60,25 @@ settings! {
     /// `None` stands for `producer`.
     "compression.type" compression_type: Option<Compression> = None, COMPRESSION_TYPE;
     /// Milliseconds for which compaction keeps tombstones.
-    "delete.retention.ms" delete_retention_ms: i64 = DAY_MS, long(0..), broker("log.cleaner.delete.retention.ms"), remembered;
+    "delete.retention.ms" delete_retention_ms: i64 = DAY_MS,
+        long(0..), broker("log.cleaner.delete.retention.ms"), remembered;
     /// Milliseconds to wait before a deleted segment's files are removed.
     ///
     /// Ignored. Files are deleted at once, and readers keep their open handles.
-    "file.delete.delay.ms" file_delete_delay_ms: i64 = 60_000, long(0..), broker("log.segment.delete.delay.ms");
+    "file.delete.delay.ms" file_delete_delay_ms: i64 = 60_000,
+        long(0..), broker("log.segment.delete.delay.ms");
     /// Sync the log after this many records.
-    "flush.messages" flush_messages: i64 = i64::MAX, long(1..), broker("log.flush.interval.messages");
+    "flush.messages" flush_messages: i64 = i64::MAX,
+        long(1..), broker("log.flush.interval.messages");
     /// Sync the log after this many milliseconds.
     "flush.ms" flush_ms: i64 = i64::MAX, long(0..), broker("log.flush.interval.ms");
     /// Minimum distance in bytes between two entries of the offset index.
-    "index.interval.bytes" index_interval_bytes: i32 = 4096, int(0..), broker("log.index.interval.bytes");
+    "index.interval.bytes" index_interval_bytes: i32 = 4096,
+        int(0..), broker("log.index.interval.bytes");
     /// Milliseconds after which a record is compacted, even if the log is less dirty than
     /// min.cleanable.dirty.ratio.
-    "max.compaction.lag.ms" max_compaction_lag_ms: i64 = i64::MAX, long(1..), broker("log.cleaner.max.compaction.lag.ms"), remembered;
+    "max.compaction.lag.ms" max_compaction_lag_ms: i64 = i64::MAX,
+        long(1..), broker("log.cleaner.max.compaction.lag.ms"), remembered;
     /// The largest accepted batch in bytes, after compression.
     "max.message.bytes" max_message_bytes: i32 = MIB + 12, int(0..), broker("message.max.bytes");
     /// Milliseconds that a record's timestamp may be ahead of the broker's clock.
@@ -87,9 +92,11 @@ settings! {
     "message.timestamp.type" message_timestamp_type: TimestampType = TimestampType::CreateTime,
         TIMESTAMP_TYPE, broker("log.message.timestamp.type"), remembered;
     /// The share of the log that must be dirty before it is compacted.
-    "min.cleanable.dirty.ratio" min_cleanable_dirty_ratio: f64 = 0.5, RATIO, broker("log.cleaner.min.cleanable.ratio"), remembered;
+    "min.cleanable.dirty.ratio" min_cleanable_dirty_ratio: f64 = 0.5,
+        RATIO, broker("log.cleaner.min.cleanable.ratio"), remembered;
     /// Minimum time in milliseconds before a record is compacted.
-    "min.compaction.lag.ms" min_compaction_lag_ms: i64 = 0, long(0..), broker("log.cleaner.min.compaction.lag.ms"), remembered;
+    "min.compaction.lag.ms" min_compaction_lag_ms: i64 = 0,
+        long(0..), broker("log.cleaner.min.compaction.lag.ms"), remembered;
     /// Number of in-sync replicas that a produce request with acks=all needs.
     "min.insync.replicas" min_insync_replicas: i32 = 1, int(1..);
     /// Whether a new segment's file is preallocated.
@@ -97,18 +104,23 @@ settings! {
     /// Ignored.
     "preallocate" preallocate: bool = false, BOOLEAN, broker("log.preallocate");
     /// Size of a partition in bytes above which old segments are deleted.
-    "retention.bytes" retention_bytes: i64 = -1, long(..), broker("log.retention.bytes"), remembered;
+    "retention.bytes" retention_bytes: i64 = -1,
+        long(..), broker("log.retention.bytes"), remembered;
     /// Age in milliseconds at which old segments are deleted.
-    "retention.ms" retention_ms: i64 = 7 * DAY_MS, long(0..).or_unlimited(), broker("log.retention.ms"), remembered;
+    "retention.ms" retention_ms: i64 = 7 * DAY_MS,
+        long(0..).or_unlimited(), broker("log.retention.ms"), remembered;
     /// The size in bytes at which a segment is rolled.
-    "segment.bytes" segment_bytes: i32 = 1024 * MIB, int(1_048_576..), broker("log.segment.bytes"), remembered;
+    "segment.bytes" segment_bytes: i32 = 1024 * MIB,
+        int(1_048_576..), broker("log.segment.bytes"), remembered;
     /// The size in bytes of an index file at which a segment is rolled.
-    "segment.index.bytes" segment_index_bytes: i32 = 10 * MIB, int(4..), broker("log.index.size.max.bytes"), remembered;
+    "segment.index.bytes" segment_index_bytes: i32 = 10 * MIB,
+        int(4..), broker("log.index.size.max.bytes"), remembered;
     /// Upper limit of a random time by which segment.ms is reduced, so that segments do not all
     /// roll at once.
     ///
     /// Ignored.
-    "segment.jitter.ms" segment_jitter_ms: i64 = 0, long(0..), broker("log.roll.jitter.ms"), remembered;
+    "segment.jitter.ms" segment_jitter_ms: i64 = 0,
+        long(0..), broker("log.roll.jitter.ms"), remembered;
     /// Age in milliseconds at which a segment is rolled, even if it is not full.
     "segment.ms" segment_ms: i64 = 7 * DAY_MS, long(1..), broker("log.roll.ms"), remembered;
     /// Whether a replica that is not in sync may become the leader, losing records.

@@ -187,7 +187,10 @@ pub enum StorageError {
     },
     /// An earlier failure left the log in an unknown state. It accepts no appends until it is
     /// recovered.
-    #[error("{}: the log accepts no appends until it is recovered, after this error: {reason}", path.display())]
+    #[error(
+        "{}: the log accepts no appends until it is recovered, after this error: {reason}",
+        path.display()
+    )]
     Poisoned {
         /// The log's directory.
         path: PathBuf,

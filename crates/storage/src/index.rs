@@ -169,6 +169,7 @@ impl<E: IndexEntry> Index<E> {
                 E::SIZE
             )));
         }
+
         if !all {
             let last = self.last()?.map_or(0, |last| i64::from(last.relative_offset()));
             let in_range = (0..end_relative_offset).contains(&last);
@@ -178,19 +179,23 @@ impl<E: IndexEntry> Index<E> {
                 Err(self.corrupt("the last entry is outside the segment"))
             };
         }
+
         let content = read_up_to(&*self.file, 0, usize::try_from(size).unwrap_or(usize::MAX))
             .at(&self.path)?;
+
         let mut previous: Option<E> = None;
         for (number, bytes) in content.chunks_exact(E::SIZE).enumerate() {
             let entry = E::read(bytes).ok_or_else(|| self.corrupt("an entry is truncated"))?;
             let in_range = (0..end_relative_offset).contains(&i64::from(entry.relative_offset()));
-            if !in_range || previous.is_some_and(|previous| !entry.follows(&previous)) {
+            let in_order = previous.is_none_or(|previous| entry.follows(&previous));
+            if !in_range || !in_order {
                 return Err(
                     self.corrupt(format!("entry {number} is out of order or outside the segment"))
                 );
             }
             previous = Some(entry);
         }
+
         Ok(())
     }
 
@@ -210,6 +215,7 @@ impl<E: IndexEntry> Index<E> {
         let mut low = 0;
         let mut high = self.len();
         let mut found = None;
+
         while low < high {
             let middle = low + (high - low) / 2;
             // An entry is missing only if the index was truncated at the same time.
@@ -221,16 +227,19 @@ impl<E: IndexEntry> Index<E> {
                 _ => high = middle,
             }
         }
+
         Ok(found)
     }
 
     pub(crate) fn append(&self, entry: E) -> Result<()> {
         let mut bytes = Vec::with_capacity(E::SIZE);
         entry.write(&mut bytes);
+
         let size = self.size.load(Ordering::Acquire);
         if !matches!(*self.cache.read(), IndexCache::Unwritten(_)) {
             self.file.write_all_at(&mut [IoSlice::new(&bytes)], size).at(&self.path)?;
         }
+
         if let Some(entries) = self.cache.write().entries_mut() {
             entries.extend_from_slice(&bytes);
         }
@@ -247,6 +256,7 @@ impl<E: IndexEntry> Index<E> {
                 _ => len -= 1,
             }
         }
+
         self.cut(len * E::SIZE)
     }
 
@@ -286,6 +296,7 @@ impl<E: IndexEntry> Index<E> {
         if self.cache.read().entries().is_some() {
             return Ok(());
         }
+
         let size = usize::try_from(self.size.load(Ordering::Acquire)).unwrap_or(usize::MAX);
         let content = read_up_to(&*self.file, 0, size).at(&self.path)?;
         *self.cache.write() = IndexCache::Filled(content.to_vec());
@@ -312,6 +323,7 @@ impl<E: IndexEntry> Index<E> {
         if let Some(entries) = self.cache.read().entries() {
             return Ok(entries.get(start..).and_then(E::read));
         }
+
         // The largest entry has 12 bytes.
         let mut buf = [0; 12];
         let read = read_entry(&self.file, &mut buf, start as u64, E::SIZE).at(&self.path)?;

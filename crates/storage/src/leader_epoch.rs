@@ -66,6 +66,7 @@ impl LeaderEpochFileCache {
         if epoch == latest {
             return Some((epoch, log_end_offset));
         }
+
         let higher = self.entries.iter().position(|entry| entry.epoch > epoch)?;
         let end = self.entries.get(higher)?.start_offset;
         // An epoch older than all known ones ends where the first known one starts.
@@ -78,6 +79,7 @@ impl LeaderEpochFileCache {
         if self.is_known(epoch, start_offset) {
             return;
         }
+
         // The new entry replaces entries that contradict it.
         self.entries.retain(|entry| entry.epoch < epoch && entry.start_offset < start_offset);
         self.entries.push(EpochEntry { epoch, start_offset });
@@ -87,14 +89,17 @@ impl LeaderEpochFileCache {
     /// the same offsets: after a crash, the file may have entries of truncated records, or of a
     /// truncation that was lost.
     pub(crate) fn assign_recovered(&mut self, epoch: i32, base_offset: i64, last_offset: i64) {
-        if epoch >= 0 {
-            self.entries.retain(|entry| entry.epoch <= epoch || entry.start_offset > last_offset);
-            // Recovery may not read the later segments, so their epochs must stay.
-            let later =
-                self.entries.split_off(self.entries.partition_point(|entry| entry.epoch <= epoch));
-            self.assign(epoch, base_offset);
-            self.entries.extend(later);
+        if epoch < 0 {
+            return;
         }
+
+        self.entries.retain(|entry| entry.epoch <= epoch || entry.start_offset > last_offset);
+
+        // Recovery may not read the later segments, so their epochs must stay.
+        let later =
+            self.entries.split_off(self.entries.partition_point(|entry| entry.epoch <= epoch));
+        self.assign(epoch, base_offset);
+        self.entries.extend(later);
     }
 
     fn is_known(&self, epoch: i32, start_offset: i64) -> bool {
@@ -135,6 +140,7 @@ impl LeaderEpochFileCache {
         else {
             return;
         };
+
         self.entries.drain(..keep);
         if let Some(first) = self.entries.first_mut() {
             first.start_offset = start_offset;
@@ -169,9 +175,13 @@ impl LeaderEpochCheckpointFile {
     pub(crate) fn open(fs: SharedFileSystem, dir: &Path) -> (Self, LeaderEpochFileCache) {
         let path = dir.join(LEADER_EPOCH_FILE);
         let entries = read_entries(&fs, &path).unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot read the leader epochs: recovery reads them from the log");
+            tracing::warn!(
+                %error,
+                "cannot read the leader epochs: recovery reads them from the log"
+            );
             Vec::new()
         });
+
         let written = Mutex::new(FileContent { entries: entries.clone(), flush: 0 });
         (Self { fs, path, written }, LeaderEpochFileCache { entries })
     }
@@ -188,6 +198,7 @@ impl LeaderEpochCheckpointFile {
             written.flush = flush;
             return Ok(());
         }
+
         write_file_atomically(&*self.fs, &self.path, to_text(entries).as_bytes()).at(&self.path)?;
         *written = FileContent { entries: entries.to_vec(), flush };
         Ok(())
@@ -201,6 +212,7 @@ impl LeaderEpochCheckpointFile {
             written.flush = written.flush.max(flush);
             return Ok(None);
         }
+
         StagedFile::write(&*self.fs, &self.path, to_text(entries).as_bytes())
             .at(&self.path)
             .map(Some)
@@ -237,24 +249,24 @@ fn read_entries(fs: &SharedFileSystem, path: &Path) -> Result<Vec<EpochEntry>> {
                 start_offset: offset.trim().parse().ok()?,
             })
         });
-        match (entry, entries.last()) {
-            (Some(entry), None) => entries.push(entry),
-            (Some(entry), Some(last))
-                if entry.epoch > last.epoch && entry.start_offset > last.start_offset =>
-            {
-                entries.push(entry);
-            }
-            _ => {
-                return Err(StorageError::corrupt(
-                    path,
-                    format!(
-                        "invalid line {line:?}: expected an epoch and a start offset above those \
-                         of the previous line"
-                    ),
-                ));
-            }
-        }
+        let follows_previous = |entry: &EpochEntry| {
+            entries.last().is_none_or(|last| {
+                entry.epoch > last.epoch && entry.start_offset > last.start_offset
+            })
+        };
+
+        let Some(entry) = entry.filter(follows_previous) else {
+            return Err(StorageError::corrupt(
+                path,
+                format!(
+                    "invalid line {line:?}: expected an epoch and a start offset above those of \
+                     the previous line"
+                ),
+            ));
+        };
+        entries.push(entry);
     }
+
     Ok(entries)
 }
 

@@ -21,7 +21,9 @@
 //!
 //! let now_ms = 1_700_000_000_000;
 //! let orders = TopicPartition::new("orders", 0);
-//! let mut log = Log::open(MemoryFileSystem::shared(), Path::new("data"), orders, LogOptions::default(), now_ms)?;
+//! let fs = MemoryFileSystem::shared();
+//! let mut log = Log::open(fs, Path::new("data"), orders, LogOptions::default(), now_ms)?;
+//!
 //! let mut batch = BatchBuilder::new(Vec::new());
 //! batch.append(now_ms, None, Some(b"one record"), &[]);
 //! let records = batch.seal(Seal::default()).into();

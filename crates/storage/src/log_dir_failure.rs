@@ -77,8 +77,10 @@ impl LogDirFailureChannel {
         if failure.is_some() {
             return;
         }
+
         *failure = Some(format!("{}: {error}", path.display()));
         drop(failure);
+
         if let Some(listener) = self.0.listener.get() {
             listener();
         }

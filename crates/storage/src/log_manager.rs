@@ -1,4 +1,5 @@
-//! [`LogManager`]: a broker's log directory with its lock, its identity, its checkpoints and its logs (Kafka: `LogManager`).
+//! [`LogManager`]: a broker's log directory with its lock, its identity, its checkpoints and its
+//! logs (Kafka: `LogManager`).
 
 mod changes;
 mod shutdown;
@@ -202,8 +203,10 @@ impl LogManager {
             let parent = dir.parent().unwrap_or(dir);
             fs.sync_dir(parent).at(parent)?;
         }
+
         let lock = lock_dir(&fs, dir)?;
         let meta_properties = check_meta_properties(&fs, dir, &options.meta_properties)?;
+
         let failures = LogDirFailureChannel::default();
         let watched_fs = failures.watch(Arc::clone(&fs));
         let mut manager = Self {
@@ -222,9 +225,11 @@ impl LogManager {
             compaction_lock: Mutex::new(()),
             dir_lock: Arc::from(lock),
         };
+
         let clean_shutdown = manager.remove_clean_shutdown_file()?;
         manager.clean_shutdown_epoch =
             clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
+
         let logs = manager.open_logs(
             clean_shutdown.as_ref(),
             &BTreeMap::new(),
@@ -232,6 +237,7 @@ impl LogManager {
             config_of,
             now_ms,
         )?;
+
         *manager.deleted_logs.lock() = manager.stale_checkpoint_entries(&logs);
         manager.topic_ids.lock().retain(|name| logs.contains_key(name));
         *manager.logs.write() = logs;
@@ -259,6 +265,7 @@ impl LogManager {
         let start_offsets = self.read_checkpoint(LOG_START_OFFSET_FILE);
         let clean_offsets = self.read_checkpoint(CLEANER_OFFSET_FILE);
         let high_watermarks = self.read_high_watermarks();
+
         let open = |topic_partition: TopicPartition| {
             let written =
                 |offsets: &BTreeMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
@@ -270,6 +277,7 @@ impl LogManager {
             if let Some(known) = known.get(&topic_partition) {
                 offsets = offsets.min(*known);
             }
+
             let options = LogOptions {
                 config: config_of(&topic_partition.topic),
                 recovery_point: offsets.recovery_point,
@@ -282,6 +290,7 @@ impl LogManager {
                 topic_id: topic_ids.get(&topic_partition),
                 ..self.log_options()
             };
+
             let log = Log::open(
                 Arc::clone(&self.fs),
                 &self.dir,
@@ -291,6 +300,7 @@ impl LogManager {
             )?;
             Ok((topic_partition, LogHandle::new(log, Arc::clone(&self.dir_lock))))
         };
+
         let logs = in_parallel(self.find_logs()?, self.options.recovery_threads, open)?;
         Ok(logs.into_iter().collect())
     }
@@ -317,11 +327,15 @@ impl LogManager {
             return Err(std::io::Error::other("the log directory was deleted: restart the broker"))
                 .at(&self.dir);
         }
+
         let fs = &*self.raw_fs;
         let path = self.dir.join(PROBE_FILE);
+
         let file = fs.open(&path, OpenMode::CreateEmpty).at(&path)?;
         let written = file.write_all_at(&mut [IoSlice::new(&[0; PROBE_BYTES])], 0);
         let written = written.and_then(|()| file.sync_all());
+
+        // Delete the file even if the write has failed.
         let removed = fs.remove_file(&path);
         written.and(removed).at(&path)?;
         fs.sync_dir(&self.dir).at(&self.dir)
@@ -340,6 +354,7 @@ impl LogManager {
         let _deletion_lock = self.deletion_lock.lock();
         let topic_ids = self.topic_ids.lock();
         let _checkpoint_lock = self.checkpoint_lock.lock();
+
         // The checkpoint may be from before a truncation, because it could not be written since.
         // Use the offsets from memory.
         let mut known = BTreeMap::new();
@@ -349,6 +364,7 @@ impl LogManager {
             log.close_for_recovery();
             known.insert(handle.topic_partition().clone(), log.checkpointed_offsets());
         }
+
         self.failures.clear();
         let logs = self.open_logs(None, &known, &topic_ids, config_of, now_ms)?;
         *self.logs.write() = logs;
@@ -405,11 +421,13 @@ impl LogManager {
             // A poisoned log has already reported its error.
             let Ok((pending, wait)) = handle.log().lock().begin_flush_due(now_ms) else { continue };
             next = next.into_iter().chain(wait).min();
+
             if let Some(pending) = pending {
                 let result = pending.sync();
                 failed = failed.and(handle.log().lock().complete_flush(&pending, result));
             }
         }
+
         failed.map(|()| next)
     }
 
@@ -428,6 +446,7 @@ impl LogManager {
             let result = pending.sync();
             failed = failed.and(handle.log().lock().complete_flush(&pending, result));
         }
+
         failed.and(self.checkpoint_recovery_points())
     }
 
@@ -456,6 +475,7 @@ impl LogManager {
             .iter()
             .map(|handle| (handle.topic_partition().clone(), recovery_point(handle)))
             .collect();
+
         // Write the log start offsets first: a recovery point is valid only with the start offset
         // that belongs to it.
         self.write_log_start_offsets()?;
@@ -490,6 +510,7 @@ impl LogManager {
         let _compaction_lock = self.compaction_lock.lock();
         let mut skipped = BTreeSet::new();
         let mut passes = 0;
+
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
             match compact(&handle, cleanable, now_ms) {
@@ -504,7 +525,9 @@ impl LogManager {
                     self.write_clean_offsets()?;
                 }
                 // The log was truncated during the pass.
-                Ok(false) => drop(skipped.insert(name.clone())),
+                Ok(false) => {
+                    skipped.insert(name.clone());
+                }
                 Err(error) => {
                     tracing::error!(partition = %name, %error, "cannot compact the log");
                     skipped.insert(name.clone());
@@ -514,6 +537,7 @@ impl LogManager {
                 }
             }
         }
+
         Ok(passes)
     }
 
@@ -549,6 +573,7 @@ impl LogManager {
         {
             self.checkpoint_recovery_points()?;
         }
+
         if now.first_dirty_offset < before.first_dirty_offset {
             self.write_clean_offsets()?;
         }
@@ -598,7 +623,10 @@ impl LogManager {
     /// longer, and a few deleted records may reappear.
     fn read_checkpoint(&self, name: &str) -> BTreeMap<TopicPartition, i64> {
         read_offsets(&*self.fs, &self.dir.join(name)).unwrap_or_else(|error| {
-            tracing::warn!(%error, "ignoring the checkpoint: the logs are recovered from their start");
+            tracing::warn!(
+                %error,
+                "ignoring the checkpoint: the logs are recovered from their start"
+            );
             BTreeMap::new()
         })
     }
@@ -608,10 +636,12 @@ impl LogManager {
         if !self.fs.exists(&marker) {
             return Ok(None);
         }
+
         let text = match read_text(&*self.fs, &marker) {
             Err(StorageError::CorruptFile { .. }) => None,
             text => text?,
         };
+
         self.fs.remove_file(&marker).at(&marker)?;
         self.fs.sync_dir(&self.dir).at(&self.dir)?;
         Ok(text.as_deref().map(CleanShutdown::parse))
@@ -626,7 +656,11 @@ impl LogManager {
                 let path = self.dir.join(&entry.name);
                 self.fs.remove_dir_all(&path).at(&path)?;
             } else if entry.name.ends_with(STRAY_SUFFIX) {
-                tracing::warn!(dir = %self.dir.display(), name = entry.name, "found a log of an unknown topic: delete its directory if you do not need it");
+                tracing::warn!(
+                    dir = %self.dir.display(),
+                    name = entry.name,
+                    "found a log of an unknown topic: delete its directory if you do not need it"
+                );
             } else if let Some(topic_partition) = TopicPartition::from_dir_name(&entry.name) {
                 found.push(topic_partition);
             }
@@ -639,6 +673,7 @@ impl LogManager {
 fn compact(handle: &LogHandle, cleanable: Cleanable, now_ms: i64) -> Result<bool> {
     let (mut pass, dirty) = handle.log().lock().begin_compaction(cleanable, now_ms);
     pass.read(dirty)?;
+
     while let Some(group) = pass.next_group()? {
         let _files = handle.change_files();
         if !handle.log().lock().may_swap_in(&group)? {
@@ -648,6 +683,7 @@ fn compact(handle: &LogHandle, cleanable: Cleanable, now_ms: i64) -> Result<bool
         let new = group.replace_files(now_ms);
         handle.log().lock().complete_swap(&group, new)?;
     }
+
     handle.log().lock().end_compaction(pass.end_offset());
     Ok(true)
 }
@@ -664,20 +700,24 @@ fn in_parallel<T: Send, V: Send>(
 ) -> Result<Vec<V>> {
     let helpers = threads.min(items.len()).saturating_sub(1);
     let left = Mutex::new(items.into_iter());
+
     let run = || {
         let mut done = Vec::new();
         loop {
+            // A statement of its own, so that the lock is released before the work starts.
             let next = left.lock().next();
             let Some(item) = next else { return Ok(done) };
             match work(item) {
                 Ok(result) => done.push(result),
                 Err(error) => {
+                    // Empty the list, so that the other threads stop too.
                     left.lock().by_ref().for_each(drop);
                     return Err(error);
                 }
             }
         }
     };
+
     std::thread::scope(|scope| {
         let helpers: Vec<_> = (0..helpers).map(|_| scope.spawn(run)).collect();
         let mut done = run()?;
@@ -709,11 +749,15 @@ fn check_meta_properties(
     let path = dir.join(META_PROPERTIES_FILE);
     let found = MetaProperties::read(&**fs, &path).or_else(|error| match error {
         StorageError::CorruptFile { .. } => {
-            tracing::warn!(%error, "replacing the corrupt meta.properties with the ids of this cluster and node");
+            tracing::warn!(
+                %error,
+                "replacing the corrupt meta.properties with the ids of this cluster and node"
+            );
             Ok(None)
         }
         error => Err(error),
     });
+
     match found? {
         Some(found) if found.cluster_id == wanted.cluster_id && found.node_id == wanted.node_id => {
             Ok(found)

@@ -157,6 +157,7 @@ impl ProducerStateManager {
         if self.producers.contains_key(&producer_id) {
             return;
         }
+
         if self.first_sequences.len() >= MAX_FIRST_SEQUENCES {
             self.first_sequences.pop_first();
         }
@@ -194,6 +195,7 @@ impl ProducerStateManager {
                 _ => Ok(()),
             };
         };
+
         let last_sequence = entry.last_sequence();
         let in_sequence = if producer_epoch != entry.producer_epoch {
             sequence == 0 || entry.producer_epoch == NO_PRODUCER_EPOCH
@@ -206,6 +208,7 @@ impl ProducerStateManager {
         if in_sequence {
             return Ok(());
         }
+
         let last_sequence =
             if producer_epoch == entry.producer_epoch { last_sequence } else { NO_SEQUENCE };
         Err(StorageError::OutOfOrderSequence {
@@ -223,6 +226,7 @@ impl ProducerStateManager {
         if header.base_sequence != NO_SEQUENCE {
             entry.add(BatchMetadata::of(header));
         }
+
         let begins =
             header.attributes.is_transactional() && entry.current_txn_first_offset.is_none();
         if begins {
@@ -244,10 +248,13 @@ impl ProducerStateManager {
         entry.last_marker_offset = Some(header.base_offset);
         entry.coordinator_epoch =
             marker.map_or(entry.coordinator_epoch, |marker| marker.coordinator_epoch);
+
         let first_offset = entry.current_txn_first_offset.take()?;
         let last_offset = header.base_offset;
         self.open_transactions.remove(&first_offset);
-        let aborted = marker.is_some_and(|marker| !marker.commit).then(|| AbortedTxn {
+
+        let is_abort = marker.is_some_and(|marker| !marker.commit);
+        let aborted = is_abort.then(|| AbortedTxn {
             producer_id: header.producer_id,
             first_offset,
             last_offset,
@@ -273,12 +280,15 @@ impl ProducerStateManager {
         for header in headers {
             recent.update_data(header);
         }
+
         for (id, recent) in recent.producers {
-            if let Some(entry) = self.producers.get_mut(&id)
-                && entry.producer_epoch == recent.producer_epoch
-                && entry.batches.back().map(|batch| batch.last_offset)
-                    == recent.batches.back().map(|batch| batch.last_offset)
-            {
+            let Some(entry) = self.producers.get_mut(&id) else { continue };
+
+            let last_offset =
+                |entry: &ProducerStateEntry| entry.batches.back().map(|batch| batch.last_offset);
+            let ends_with_same_batch = entry.producer_epoch == recent.producer_epoch
+                && last_offset(entry) == last_offset(&recent);
+            if ends_with_same_batch {
                 entry.batches = recent.batches;
             }
         }

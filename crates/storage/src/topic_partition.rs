@@ -35,10 +35,10 @@ impl TopicPartition {
         let (topic, partition) = name.rsplit_once('-')?;
         let is_number =
             !partition.is_empty() && partition.bytes().all(|byte| byte.is_ascii_digit());
-        (is_number && is_valid_topic_name(topic))
-            .then(|| partition.parse().ok())
-            .flatten()
-            .map(|partition| Self::new(topic, partition))
+        if !is_number || !is_valid_topic_name(topic) {
+            return None;
+        }
+        Some(Self::new(topic, partition.parse().ok()?))
     }
 }
 

@@ -41,6 +41,7 @@ impl AbortedTxn {
             last_offset: next()?,
             last_stable_offset: next()?,
         };
+
         (version == VERSION && entry.first_offset < entry.last_offset).then_some(entry)
     }
 
@@ -83,18 +84,21 @@ impl TransactionIndex {
     pub(crate) fn load(&self, fs: &dyn FileSystem) -> Result<bool> {
         let files = self.open(fs)?;
         let content = read_up_to(&*files.index, 0, usize::MAX).at(&self.path)?;
+        // The file is empty until the first count is written, and may be so after a power cut.
         let count = read_up_to(&*files.count, 0, size_of::<u64>())
             .at(&self.count_path)?
             .try_get_u64()
             .unwrap_or(0);
+
         let entries: Option<Vec<_>> = content.chunks(ENTRY_BYTES).map(AbortedTxn::read).collect();
-        let entries = entries.filter(|entries| entries.len() as u64 >= count);
-        let Some(entries) =
-            entries.filter(|entries| entries.is_sorted_by_key(|entry| entry.last_offset))
-        else {
+        let is_intact = |entries: &Vec<AbortedTxn>| {
+            entries.len() as u64 >= count && entries.is_sorted_by_key(|entry| entry.last_offset)
+        };
+        let Some(entries) = entries.filter(is_intact) else {
             tracing::warn!(path = %self.path.display(), "rebuilding the corrupt transaction index");
             return Ok(false);
         };
+
         *self.entries.write() = entries;
         Ok(true)
     }
@@ -117,17 +121,21 @@ impl TransactionIndex {
         if new.is_empty() && !self.has_file() {
             return Ok(());
         }
+
         let kept = self.entries().partition_point(|entry| entry.last_offset < offset);
         let mut bytes = Vec::with_capacity(new.len() * ENTRY_BYTES);
         new.iter().for_each(|entry| entry.write(&mut bytes));
+
         let files = self.open(fs)?;
         let position = (kept * ENTRY_BYTES) as u64;
         if !bytes.is_empty() {
             files.index.write_all_at(&mut [IoSlice::new(&bytes)], position).at(&self.path)?;
         }
         files.index.truncate(position + bytes.len() as u64).at(&self.path)?;
+
         let count = ((kept + new.len()) as u64).to_be_bytes();
         files.count.write_all_at(&mut [IoSlice::new(&count)], 0).at(&self.count_path)?;
+
         self.entries.write().splice(kept.., new.iter().copied());
         Ok(())
     }
@@ -144,6 +152,7 @@ impl TransactionIndex {
         if let Some(files) = self.files.get() {
             return Ok(files);
         }
+
         let count = fs.open(&self.count_path, OpenMode::Create).at(&self.count_path)?;
         let index = fs.open(&self.path, OpenMode::Create).at(&self.path)?;
         Ok(self.files.get_or_init(|| TransactionIndexFiles { index, count }))

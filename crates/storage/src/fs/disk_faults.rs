@@ -93,6 +93,7 @@ impl DiskFaults {
         if !self.is_slow() {
             return;
         }
+
         let began = Instant::now();
         let mut delay = self.0.delay.lock();
         while let Some(left) = delay.checked_sub(began.elapsed()).filter(|left| !left.is_zero()) {
@@ -121,6 +122,7 @@ impl SwitchedFileSystem {
     fn remove(&self, path: &Path, remove: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let bytes = if self.faults.is_full() { self.size(path) } else { 0 };
         remove()?;
+
         let mut free_space = self.faults.0.free_space.lock();
         free_space.bytes += bytes;
         free_space.allocated.retain(|allocated, _| !allocated.starts_with(path));
@@ -131,6 +133,7 @@ impl SwitchedFileSystem {
         if let Ok(entries) = self.inner.list(path) {
             return entries.iter().map(|entry| self.size(&path.join(&entry.name))).sum();
         }
+
         let allocated = self.faults.0.free_space.lock().allocated.get(path).copied();
         allocated.unwrap_or_else(|| {
             let len = self.inner.open(path, OpenMode::Read).and_then(|file| file.len());
@@ -185,9 +188,11 @@ impl FileSystem for SwitchedFileSystem {
 
     fn allocate(&self, path: &Path, len: u64) -> io::Result<()> {
         self.faults.delay_operation();
+
         let before = self.faults.0.free_space.lock().allocated.get(path).copied().unwrap_or(0);
         self.faults.use_space(len.saturating_sub(before))?;
         self.inner.allocate(path, len)?;
+
         let mut free_space = self.faults.0.free_space.lock();
         free_space.bytes += before.saturating_sub(len);
         free_space.allocated.insert(path.to_owned(), len);

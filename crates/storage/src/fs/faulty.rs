@@ -144,24 +144,31 @@ impl FaultyFileSystem {
             CrashPlan::DropUnsynced => None,
             CrashPlan::Torn(seed) => Some(CrashRng(seed)),
         };
+
         let pending = std::mem::take(&mut state.pending);
         let surviving = rng.as_mut().map_or(0, |rng| rng.below(pending.len() + 1));
         for operation in pending.into_iter().take(surviving) {
             state.durable.apply(&operation);
         }
+
         let mut contents = BTreeMap::new();
         for (path, id) in &state.durable.files {
             let Some(tracked) = state.contents.get(id) else { continue };
-            if path.parent().is_some_and(|dir| {
+            let is_dir_lost = path.parent().is_some_and(|dir| {
                 state.live.is_tracked_dir(dir) && !state.durable.dirs.contains(dir)
-            }) {
+            });
+            if is_dir_lost {
                 continue;
             }
+
             let now = read_up_to(&*tracked.file, 0, usize::MAX)?;
             contents
                 .insert(path.clone(), content_after_crash(&tracked.durable, &now, rng.as_mut()));
         }
+
         self.rewrite(&state, &contents)?;
+
+        // The new generation makes all files and locks fail that were opened before the restart.
         let durable_dirs = std::mem::take(&mut state.durable.dirs);
         let generation = state.generation + 1;
         *state = DiskState { generation, ..DiskState::default() };
@@ -178,9 +185,11 @@ impl FaultyFileSystem {
         for dir in state.live.dirs.iter().rev().filter(|dir| !state.durable.dirs.contains(*dir)) {
             ignore_missing(self.inner.remove_dir_all(dir))?;
         }
+
         for dir in &state.durable.dirs {
             self.inner.create_dir_all(dir)?;
         }
+
         // A file is lost with a directory that was never durable, even if that was renamed or
         // deleted since.
         let has_dir = |path: &Path| {
@@ -193,6 +202,7 @@ impl FaultyFileSystem {
         Ok(())
     }
 
+    /// Calls the hook for an operation. Fails if the power is off.
     fn before(&self, operation: FsOperation, path: &Path) -> io::Result<()> {
         let hook = self.state.lock().hook.clone();
         if let Some(hook) = hook {
@@ -218,8 +228,10 @@ impl FaultyFileSystem {
         if self.state.lock().live.files.contains_key(path) {
             return Ok(());
         }
+
         let file = self.inner.open(path, OpenMode::Read)?;
         let durable = read_up_to(&*file, 0, usize::MAX)?.to_vec();
+
         let mut state = self.state.lock();
         let id = state.add(Tracked { file, durable });
         state.live.files.insert(path.to_owned(), id);
@@ -232,6 +244,7 @@ impl FileSystem for FaultyFileSystem {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<SharedFile> {
         self.before(FsOperation::Open, path)?;
         self.check_open_files()?;
+
         let creates = mode.creates();
         let exists = self.inner.exists(path);
         if exists {
@@ -240,12 +253,14 @@ impl FileSystem for FaultyFileSystem {
         if creates && (!exists || mode.truncates()) {
             self.before_change(FsOperation::ChangeEntry, path)?;
         }
+
         let inner = self.inner.open(path, mode)?;
         if !exists {
             let id =
                 self.state.lock().add(Tracked { file: Arc::clone(&inner), durable: Vec::new() });
             self.change_name(NameOperation::Create(path.to_owned(), id));
         }
+
         let state = self.state.lock();
         let id = *state.live.files.get(path).ok_or_else(|| not_found(path))?;
         Ok(Arc::new(FaultyFile {
@@ -264,6 +279,7 @@ impl FileSystem for FaultyFileSystem {
         if !is_dir {
             self.track_existing(from)?;
         }
+
         self.inner.rename(from, to)?;
         self.change_name(NameOperation::Rename(from.to_owned(), to.to_owned()));
         Ok(())
@@ -294,6 +310,7 @@ impl FileSystem for FaultyFileSystem {
         if self.inner.list(dir).is_ok() {
             return self.before(FsOperation::Read, dir);
         }
+
         self.before_change(FsOperation::ChangeEntry, dir)?;
         let missing: Vec<_> = dir.ancestors().take_while(|path| !self.inner.exists(path)).collect();
         self.inner.create_dir_all(dir)?;
@@ -307,6 +324,7 @@ impl FileSystem for FaultyFileSystem {
         self.check_open_files()?;
         self.before_change(FsOperation::SyncDir, dir)?;
         self.inner.sync_dir(dir)?;
+
         let mut state = self.state.lock();
         let DiskState { pending, durable, .. } = &mut *state;
         for operation in std::mem::take(pending) {
@@ -314,6 +332,7 @@ impl FileSystem for FaultyFileSystem {
                 pending.push(operation);
                 continue;
             }
+
             // Earlier changes belong to the directory that is being renamed or removed, and not to
             // a later one with its name.
             if let NameOperation::Rename(gone, _) | NameOperation::Remove(gone) = &operation {
@@ -365,11 +384,13 @@ impl FileLock for FaultyLock {
         if self.fs.state.lock().generation != self.generation {
             return Err(power_is_off());
         }
+
         self.fs.before_change(FsOperation::Sync, &self.path)?;
         let mut state = self.fs.state.lock();
         if state.fail_syncs {
             return Err(io::Error::other("injected fault: syncfs failed"));
         }
+
         for tracked in state.contents.values_mut() {
             tracked.durable = read_up_to(&*tracked.file, 0, usize::MAX)?.to_vec();
         }
@@ -423,6 +444,7 @@ impl FaultyFile {
         if state.fail_syncs {
             return Err(io::Error::other("injected fault: fsync failed"));
         }
+
         let content = read_up_to(&*self.inner, 0, usize::MAX)?;
         if let Some(tracked) = state.contents.get_mut(&self.id) {
             tracked.durable = content.to_vec();
@@ -442,18 +464,9 @@ impl File for FaultyFile {
         self.check_alive()?;
         let len: usize = parts.iter().map(|part| part.len()).sum();
         self.fs.before(FsOperation::Write(len), &self.path)?;
-        let (room, error) = {
-            let mut state = self.fs.state.lock();
-            if state.power_fails_now() {
-                (len / 2, Some(power_is_off()))
-            } else if let Some(free) = state.free_space.filter(|free| *free < len as u64) {
-                state.free_space = Some(0);
-                (usize::try_from(free).unwrap_or(len), Some(io::ErrorKind::StorageFull.into()))
-            } else {
-                state.free_space = state.free_space.map(|free| free - len as u64);
-                (len, None)
-            }
-        };
+
+        let (room, error) = self.fs.state.lock().use_space(len);
+
         match error {
             None => self.inner.write_all_at(parts, offset),
             Some(error) => {
@@ -499,10 +512,13 @@ struct DiskState {
     operations_until_power_cut: Option<u64>,
     powered_off: bool,
     hook: Option<Hook>,
+    /// The number of restarts.
     generation: u64,
     next_id: FileId,
     contents: BTreeMap<FileId, Tracked>,
+    /// The names that exist at present.
     live: Namespace,
+    /// The names that would exist after a power cut.
     durable: Namespace,
     /// Directory changes that are not synced yet, oldest first.
     pending: Vec<NameOperation>,
@@ -515,6 +531,25 @@ impl DiskState {
         self.next_id
     }
 
+    /// Accounts for a write of `len` bytes. Returns how many of them reach the disk, and the error
+    /// if the write fails.
+    fn use_space(&mut self, len: usize) -> (usize, Option<io::Error>) {
+        if self.power_fails_now() {
+            return (len / 2, Some(power_is_off()));
+        }
+
+        if let Some(free) = self.free_space
+            && free < len as u64
+        {
+            self.free_space = Some(0);
+            return (usize::try_from(free).unwrap_or(len), Some(io::ErrorKind::StorageFull.into()));
+        }
+
+        self.free_space = self.free_space.map(|free| free - len as u64);
+        (len, None)
+    }
+
+    /// Counts one change towards a planned power cut. Returns whether the power is off.
     fn power_fails_now(&mut self) -> bool {
         match &mut self.operations_until_power_cut {
             Some(0) => self.powered_off = true,
@@ -525,6 +560,7 @@ impl DiskState {
     }
 }
 
+/// A file, and the content that it had at its last sync.
 struct Tracked {
     file: SharedFile,
     durable: Vec<u8>,
@@ -547,7 +583,7 @@ impl Namespace {
             }
             // One file needs no search for the entries below it.
             NameOperation::Remove(path) if self.files.contains_key(path) => {
-                drop(self.files.remove(path))
+                self.files.remove(path);
             }
             NameOperation::Rename(from, to) if self.files.contains_key(from) => {
                 if let Some(id) = self.files.remove(from) {
@@ -604,9 +640,11 @@ fn content_after_crash(durable: &[u8], now: &[u8], rng: Option<&mut CrashRng>) -
         // Truncated or overwritten since the sync: either state may survive.
         return if rng.below(2) == 0 { durable.to_vec() } else { now.to_vec() };
     };
+
     let kept = rng.below(tail.len() + 1);
     let mut content: Vec<u8> =
         durable.iter().chain(tail).copied().take(durable.len() + kept).collect();
+
     if rng.below(3) == 0 {
         // The new length reached the disk, but the last blocks did not.
         let lost = rng.below(kept + 1);

@@ -100,12 +100,14 @@ impl FileSystem for MemoryFileSystem {
         let mut names = self.names.lock();
         let node = names.node(from).ok_or_else(|| not_found(from))?;
         let is_dir = matches!(node, MemoryNode::Dir(_));
+
         if from == to {
             return Ok(());
         }
         if is_dir && to.starts_with(from) {
             return Err(io::ErrorKind::InvalidInput.into());
         }
+
         match names.parent_mut(to).map(|(dir, name)| dir.get(name))? {
             Some(MemoryNode::Dir(_)) if !is_dir => return Err(io::ErrorKind::IsADirectory.into()),
             Some(MemoryNode::File(_)) if is_dir => return Err(io::ErrorKind::NotADirectory.into()),
@@ -114,10 +116,13 @@ impl FileSystem for MemoryFileSystem {
             }
             _ => {}
         }
+
         let (dir, name) = names.parent_mut(from)?;
         let moved = dir.remove(name).ok_or_else(|| not_found(from))?;
         let (dir, name) = names.parent_mut(to)?;
         let replaced = dir.insert(name.to_owned(), moved);
+
+        // Freeing a large file takes time, so it happens after the lock is released.
         drop(names);
         drop(replaced);
         Ok(())
@@ -127,6 +132,7 @@ impl FileSystem for MemoryFileSystem {
         let mut names = self.names.lock();
         let (dir, name) = names.parent_mut(path)?;
         let Some(MemoryNode::File(_)) = dir.get(name) else { return Err(not_found(path)) };
+
         let removed = dir.remove(name);
         drop(names);
         drop(removed);
@@ -137,6 +143,7 @@ impl FileSystem for MemoryFileSystem {
         let mut names = self.names.lock();
         let (dir, name) = names.parent_mut(path)?;
         let Some(MemoryNode::Dir(_)) = dir.get(name) else { return Err(not_found(path)) };
+
         let removed = dir.remove(name);
         drop(names);
         drop(removed);
@@ -242,10 +249,12 @@ impl File for MemoryFile {
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
         let mut at =
             usize::try_from(offset).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
+
         let mut data = self.data.write();
         if data.len() < at {
             data.resize(at, 0);
         }
+
         for part in parts.iter() {
             let overlap = part.len().min(data.len() - at);
             let (over, beyond) = part.split_at(overlap);

@@ -239,6 +239,7 @@ pub(crate) fn read_exact_len(file: &dyn File, offset: u64, len: usize) -> io::Re
         let read = read_full_at(file, &mut buffer.as_mut()[..len], offset)?;
         return Ok(Bytes::from_owner(buffer).slice(..read));
     }
+
     let mut buf = vec![0; len];
     let read = read_full_at(file, &mut buf, offset)?;
     buf.truncate(read);
@@ -271,6 +272,7 @@ pub fn read_file(fs: &dyn FileSystem, path: &Path, limit: usize) -> io::Result<B
         let message = format!("{} is too large: {len} bytes, the limit is {limit}", path.display());
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
+
     read_exact_len(&*file, 0, usize::try_from(len).unwrap_or(limit))
 }
 
@@ -301,14 +303,17 @@ pub fn write_copies_atomically(
         name.push(".tmp");
         PathBuf::from(name)
     };
+
     for path in paths {
         let file = fs.open(&temporary(path), mode)?;
         file.write_all_at(&mut [IoSlice::new(content)], 0)?;
         file.sync_all()?;
     }
+
     for path in paths {
         fs.rename(&temporary(path), path)?;
     }
+
     match paths.first().and_then(|path| path.parent()) {
         Some(parent) => fs.sync_dir(parent),
         None => Ok(()),
@@ -331,6 +336,7 @@ impl StagedFile {
         let mut name = path.as_os_str().to_owned();
         name.push(".staged.tmp");
         let staged = Self { path: path.to_owned(), temporary: name.into() };
+
         fs.open(&staged.temporary, OpenMode::CreateEmpty)?
             .write_all_at(&mut [IoSlice::new(content)], 0)?;
         Ok(staged)

@@ -1,4 +1,5 @@
-//! [`OpenFileCache`]: limits the number of open files, so that a broker can have more logs than the process may have open files.
+//! [`OpenFileCache`]: limits the number of open files, so that a broker can have more logs than the
+//! process may have open files.
 //!
 //! A cached file has a path and, while it is in use, an open handle. If another file needs a
 //! handle, the cache closes one that was not used recently; the next use opens it again. The choice
@@ -143,14 +144,18 @@ impl OpenFileCache {
             if ring.len() < ring.capacity {
                 break RingEntry { cache: self.clone(), id: ring.take(slot) };
             }
+
+            // If no file can be closed, the cache exceeds its limit.
             let closed = ring.evict();
             if closed.is_none() {
                 break RingEntry { cache: self.clone(), id: ring.take(slot) };
             }
+
             // Unlock first: closing the file locks the cache to free its entry.
             drop(ring);
             drop(closed);
         };
+
         Ok(OpenFileHandle { file: self.with_descriptor(open)?, _entry: entry })
     }
 
@@ -207,6 +212,7 @@ impl HandleRing {
             if slot.was_used.swap(false, Ordering::Relaxed) {
                 continue;
             }
+
             let Some(mut state) = slot.state.try_write() else { continue };
             if state.has_name && state.handle.is_some() {
                 return state.handle.take();
@@ -317,6 +323,7 @@ impl FileSystem for CachedFileSystem {
             was_used: AtomicBool::new(true),
             state: RwLock::new(state),
         });
+
         self.0.names.insert(path, &slot);
         let file = CachedFile { fs: Arc::clone(&self.0), slot };
         let handle = self.0.cache.open(&file.slot, || self.0.inner.open(path, mode))?;
@@ -329,20 +336,25 @@ impl FileSystem for CachedFileSystem {
             // This has no effect or is an error.
             return self.0.inner.rename(from, to);
         }
+
         let moved = self.0.names.files_at(from);
         let replaced = self.0.names.files_at(to);
         let mut moved_states = lock_all(&moved);
         let mut replaced_states = lock_all(&replaced);
         self.0.keep_open(&replaced, &mut replaced_states);
+
         // Close the files first. Windows cannot rename a directory that has open files.
         for state in moved_states.iter_mut().filter(|state| state.path != from) {
             state.handle = None;
         }
         self.0.inner.rename(from, to)?;
+
         self.0.mark_deleted(&replaced, &mut replaced_states);
         for (slot, state) in moved.iter().zip(&mut moved_states) {
-            let path =
-                state.path.strip_prefix(from).map_or_else(|_| to.to_owned(), |rest| join(to, rest));
+            let path = match state.path.strip_prefix(from) {
+                Ok(rest) => join(to, rest),
+                Err(_) => to.to_owned(),
+            };
             self.0.names.remove(&state.path, slot);
             self.0.names.insert(&path, slot);
             state.path = path;
@@ -435,6 +447,7 @@ impl Drop for CachedFile {
         if state.has_name {
             self.fs.names.remove(&state.path, &self.slot);
         }
+
         let handle = state.handle.take();
         drop(state);
         drop(handle);
@@ -448,6 +461,7 @@ impl File for CachedFile {
 
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
         self.handle()?.write_all_at(parts, offset)?;
+
         // After `rm -rf`, a write to an open file still succeeds, but no restart would find it. A
         // file that was removed through this cache is different: its users may continue.
         let state = self.slot.state.read();
@@ -633,7 +647,10 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig {
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        })]
 
         #[test]
         fn files_behave_as_without_the_cache(actions in actions(), capacity in 1usize..4) {

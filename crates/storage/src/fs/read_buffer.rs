@@ -19,10 +19,12 @@ pub(super) struct ReadBuffer(Vec<u8>);
 impl ReadBuffer {
     /// Returns a buffer if `len` bytes fit it, and nearly fill it.
     pub(super) fn fitting(len: usize) -> Option<Self> {
-        (SIZE - SIZE / 8..=SIZE).contains(&len).then(|| {
-            let spare = SPARE.lock().pop();
-            Self(spare.unwrap_or_else(|| vec![0; SIZE]))
-        })
+        if !(SIZE - SIZE / 8..=SIZE).contains(&len) {
+            return None;
+        }
+
+        let spare = SPARE.lock().pop();
+        Some(Self(spare.unwrap_or_else(|| vec![0; SIZE])))
     }
 }
 

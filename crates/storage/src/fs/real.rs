@@ -34,6 +34,7 @@ impl FileSystem for RealFileSystem {
         if mode == OpenMode::CreatePrivate {
             os::restrict_to_owner(&mut options, path);
         }
+
         Ok(Arc::new(RealFile(options.open(path)?)))
     }
 
@@ -58,6 +59,7 @@ impl FileSystem for RealFileSystem {
                 entries.push(DirEntry { name, is_dir: entry.file_type()?.is_dir() });
             }
         }
+
         entries.sort_unstable();
         Ok(entries)
     }

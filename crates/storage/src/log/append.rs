@@ -80,6 +80,7 @@ impl Log {
     ) -> Result<LogAppendInfo> {
         self.check_not_poisoned()?;
         records.check_config(&self.config, now_ms)?;
+
         let ValidatedRecords { mut batches, origin, check, .. } = records;
         let duplicate = match self.check_producers(&batches, origin, check) {
             // The batch may be a retry of one that was written before the log was opened, so load
@@ -92,6 +93,7 @@ impl Log {
         if let Some(duplicate) = duplicate {
             return Ok(self.duplicate_info(duplicate));
         }
+
         let log_append_time =
             (self.config.message_timestamp_type == TimestampType::LogAppendTime).then_some(now_ms);
         if let Some(timestamp) = log_append_time {
@@ -104,12 +106,13 @@ impl Log {
             let mut header = *batch.header();
             header.base_offset = next_offset;
             header.partition_leader_epoch = leader_epoch;
-            next_offset =
-                next_offset.checked_add(i64::from(header.last_offset_delta) + 1).ok_or_else(
-                    || StorageError::InvalidState("the log has no offsets left".to_owned()),
-                )?;
+            let offset_count = i64::from(header.last_offset_delta) + 1;
+            next_offset = next_offset.checked_add(offset_count).ok_or_else(|| {
+                StorageError::InvalidState("the log has no offsets left".to_owned())
+            })?;
             headers.push(header);
         }
+
         let info = self.append(&batches, &headers, now_ms)?;
         Ok(LogAppendInfo { log_append_time, ..info })
     }
@@ -134,6 +137,7 @@ impl Log {
         let batches = parse_batches(records, true)?;
         let headers: Vec<_> = batches.iter().map(|batch| *batch.header()).collect();
         let Some(first) = headers.first() else { return Ok(None) };
+
         let start = self.log_start_offset();
         let mut end = self.log_end_offset();
         let starts_within_batch =
@@ -141,6 +145,7 @@ impl Log {
         if starts_within_batch {
             end = first.base_offset;
         }
+
         for header in &headers {
             let offset = header.base_offset;
             if offset < end || header.next_offset() <= offset {
@@ -148,9 +153,13 @@ impl Log {
             }
             end = header.next_offset();
         }
+
+        // Restart the empty log at the first offset of the batch, so that the whole batch fits.
+        // `delete_records` then restores the log start offset.
         if starts_within_batch && first.base_offset < start {
             self.truncate_fully_and_start_at(first.base_offset, now_ms)?;
         }
+
         let appended = self.append(&batches, &headers, now_ms)?;
         let log_start_offset = self.delete_records(start, i64::MAX)?;
         Ok(Some(LogAppendInfo { log_start_offset, ..appended }))
@@ -187,6 +196,7 @@ impl Log {
             rest = rest.get(header.size_in_bytes()..).unwrap_or_default();
             last = Some(header);
         }
+
         // An empty log may have to restart with a new segment.
         let is_empty = self.log_start_offset() == self.log_end_offset();
         last.is_some_and(|last| is_empty || self.append_may_wait(records.len(), &last, now_ms))
@@ -199,6 +209,8 @@ impl Log {
             || self.active.should_roll(&self.roll_params(), size, last, now_ms)
     }
 
+    /// Whether an append up to `end` must be flushed: because of `flush.messages`, or because the
+    /// next recovery may trust a checkpoint that lies beyond the synced records.
     fn needs_flush(&self, end: i64) -> bool {
         let recovery_point = self.flush_state.recovery_point;
         end.saturating_sub(recovery_point) >= self.config.flush_messages
@@ -216,10 +228,12 @@ impl Log {
         let (Some(first), Some(last)) = (headers.first(), headers.last()) else {
             return Err(StorageError::InvalidRecord("no batch".to_owned()));
         };
+
         let size = batches.iter().map(|batch| batch.bytes().len()).sum();
         if self.active.should_roll(&self.roll_params(), size, last, now_ms) {
             self.roll(self.next_segment_base(first, last), now_ms)?;
         }
+
         self.assign_epochs(headers);
         self.write(batches, headers)?;
         for (batch, header) in batches.iter().zip(headers) {
@@ -227,6 +241,7 @@ impl Log {
                 self.update_producer(batch, header)?;
             }
         }
+
         let max_timestamp =
             headers.iter().map(|header| header.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
         self.sync_and_publish(last.next_offset())?;
@@ -258,22 +273,27 @@ impl Log {
         if headers.iter().all(|header| Some(header.partition_leader_epoch) == latest) {
             return;
         }
+
         let mut epochs = self.shared.leader_epochs.write();
-        headers
-            .iter()
-            .for_each(|header| epochs.assign(header.partition_leader_epoch, header.base_offset));
+        for header in headers {
+            epochs.assign(header.partition_leader_epoch, header.base_offset);
+        }
     }
 
+    /// Writes the batches to the active segment. Only the first bytes of a batch change, so they
+    /// are written from a patched copy, and the rest from the original.
     fn write(&mut self, batches: &[RecordBatch], headers: &[BatchHeader]) -> Result<()> {
         let patched = |(batch, header): (&RecordBatch, &BatchHeader)| {
             batch.patch_prefix(header.base_offset, header.partition_leader_epoch)
         };
         let prefixes: Vec<_> = batches.iter().zip(headers).map(patched).collect();
+
         let mut parts = Vec::with_capacity(batches.len() * 2);
         for (prefix, batch) in prefixes.iter().zip(batches) {
             parts.push(IoSlice::new(prefix));
             parts.push(IoSlice::new(batch.bytes().get(PREFIX_BYTES..).unwrap_or_default()));
         }
+
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         match self.active.append(&mut parts, headers, interval) {
             Err(error @ StorageError::Poisoned { .. }) => self.poison_on_error(Err(error)),
@@ -290,6 +310,7 @@ impl Log {
             let synced = synced.and_then(|()| self.sync_names());
             self.poison_on_error(synced)?;
         }
+
         self.shared.log_end_offset.store(end, Ordering::Release);
         if every_batch {
             self.flush_state.recovery_point = end;
@@ -306,25 +327,30 @@ impl Log {
     pub(super) fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         self.active.seal()?;
         self.take_snapshot()?;
+
         // The snapshot has synced the directory, so a power cut cannot keep the marker and lose the
         // first segment.
         self.set_start_marker(
             self.shared.segments().first().map_or(0, |first| first.base_offset()),
         )?;
+
         if self.fsync == FsyncPolicy::EveryBatch {
             let synced = self.active.sync();
             self.poison_on_error(synced)?;
         }
+
         let segment = Arc::new(LogSegment::open(&*self.fs, &self.dir, base_offset, now_ms)?);
         segment.activate()?;
         if self.fsync == FsyncPolicy::EveryBatch {
             let synced = self.fs.sync_dir(&self.dir).at(&self.dir);
             self.poison_on_error(synced)?;
         }
+
         let mut segments = self.shared.segments().to_vec();
         segments.push(Arc::clone(&segment));
         self.shared.set_segments(segments);
         self.active = segment;
+
         self.remove_stray_snapshots()
     }
 
@@ -390,6 +416,7 @@ impl Log {
             }
             None => true,
         };
+
         Ok(VerificationGuard {
             log_end_offset: self.log_end_offset(),
             truncations: self.truncations,
@@ -404,14 +431,19 @@ impl Log {
         check: Option<TransactionCheck>,
     ) -> Result<()> {
         let BatchHeader { producer_id, producer_epoch, attributes, .. } = *batch.header();
+
         if let Some(
             TransactionCheck::NoMarkerSince(guard) | TransactionCheck::KnowsMarkersSince(guard),
         ) = check
-            && (self.producer_state.last_forgotten_marker >= Some(guard.log_end_offset)
-                || guard.truncations != self.truncations)
         {
-            return Err(StorageError::StaleVerification { producer_id });
+            let has_forgotten_marker =
+                self.producer_state.last_forgotten_marker >= Some(guard.log_end_offset);
+            let was_truncated = guard.truncations != self.truncations;
+            if has_forgotten_marker || was_truncated {
+                return Err(StorageError::StaleVerification { producer_id });
+            }
         }
+
         let Some(entry) = self.producer_state.last_entry(producer_id) else { return Ok(()) };
         let current_epoch = entry.producer_epoch;
         let is_open = entry.current_txn_first_offset.is_some();
@@ -423,6 +455,7 @@ impl Log {
                 current_epoch,
             });
         }
+
         if let Some(EndTransactionMarker { coordinator_epoch, .. }) =
             EndTransactionMarker::from_batch(batch)
             && coordinator_epoch < entry.coordinator_epoch
@@ -432,6 +465,7 @@ impl Log {
                 current_epoch: entry.coordinator_epoch,
             });
         }
+
         let invalid = |reason| Err(StorageError::InvalidTxnState { producer_id, reason });
         if is_open && !attributes.is_transactional() {
             return invalid("the batch is not transactional, but a transaction is open");
@@ -452,18 +486,23 @@ impl Log {
         header: &BatchHeader,
     ) -> Result<()> {
         if !batch.is_control() {
-            if self.producer_state.update_data(header) {
+            let begins_transaction = self.producer_state.update_data(header);
+            if begins_transaction {
                 self.shared.unstable.begin(header.base_offset);
             }
-        } else if let Some(completed) =
-            self.producer_state.update_marker(header, EndTransactionMarker::from_batch(batch))
-        {
-            if let Some(aborted) = completed.aborted {
-                let indexed = self.active.txn_index.append(&*self.fs, aborted);
-                self.poison_on_error(indexed)?;
-            }
-            self.shared.unstable.complete(completed);
+            return Ok(());
         }
+
+        let marker = EndTransactionMarker::from_batch(batch);
+        let Some(completed) = self.producer_state.update_marker(header, marker) else {
+            return Ok(());
+        };
+
+        if let Some(aborted) = completed.aborted {
+            let indexed = self.active.txn_index.append(&*self.fs, aborted);
+            self.poison_on_error(indexed)?;
+        }
+        self.shared.unstable.complete(completed);
         Ok(())
     }
 }

@@ -88,11 +88,13 @@ impl Log {
         {
             return None;
         }
+
         let first_dirty = self.first_dirty_offset();
         let first_uncleanable = self.first_uncleanable_offset(first_dirty, now_ms, high_watermark);
         if first_uncleanable <= first_dirty {
             return None;
         }
+
         let segments = self.shared.segments();
         let mut clean = 0;
         let mut dirty = 0;
@@ -110,6 +112,7 @@ impl Log {
         if dirty == 0 {
             return None;
         }
+
         let dirty_ratio = dirty as f64 / (clean + dirty) as f64;
         let overdue = oldest.is_some_and(|oldest| {
             now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms
@@ -139,6 +142,7 @@ impl Log {
         if lag <= 0 {
             return bound;
         }
+
         let segments = self.shared.segments();
         let too_young = segments.iter().find(|segment| {
             segment.next_offset() > first_dirty
@@ -162,10 +166,12 @@ impl Log {
                 let last = entry.batches.back().map(|batch| batch.last_offset);
                 Some((id, last.or(entry.last_marker_offset)?))
             });
+
         let epochs = self.leader_epochs();
         let leader_changes = epochs.entries().iter().filter(|entry| entry.epoch > 0);
         let epoch_starts = leader_changes.map(|entry| entry.start_offset).collect();
         drop(epochs);
+
         let pass = CompactionPass {
             fs: Arc::clone(&self.fs),
             dir: self.dir.clone(),
@@ -222,6 +228,7 @@ impl CompactionPass {
                 is_full = !self.add_to_map(&batch, first_dirty)?;
             }
         }
+
         let latest = self.latest_offset;
         let seen = dirty.segments.into_iter().filter(|segment| segment.base_offset() <= latest);
         self.groups = group_segments_by_size(seen.collect(), &self.config).into_iter();
@@ -233,15 +240,18 @@ impl CompactionPass {
         if !batch.is_control() && self.transactions.find_aborted(batch.header()).is_none() {
             for record in batch.records(MAX_INFLATED_BYTES)? {
                 let record = record?;
-                let Some(key) = record.key.as_ref().filter(|_| record.offset >= first_dirty) else {
+                if record.offset < first_dirty {
                     continue;
-                };
+                }
+                let Some(key) = &record.key else { continue };
+
                 if !self.map.put(key, record.offset) {
                     return Ok(false);
                 }
                 self.latest_offset = record.offset;
             }
         }
+
         self.latest_offset = batch.header().last_offset();
         Ok(true)
     }
@@ -280,6 +290,7 @@ impl CompactionPass {
             // Create the file even if it stays empty: it must replace the old one.
             cleaned.txn_index.load(&*self.fs)?;
         }
+
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
         let mut writer =
             SegmentWriter { segment: &cleaned, interval, batches: Vec::new(), bytes: 0 };
@@ -291,6 +302,7 @@ impl CompactionPass {
                 // Check first: a rewritten batch gets a new checksum, which would hide a
                 // corruption.
                 batch.check_crc()?;
+
                 let cleaned_batch = self.clean_batch(&batch, end)?;
                 differs |= cleaned_batch != CleanedBatch::Unchanged;
                 let kept = match cleaned_batch {
@@ -298,6 +310,7 @@ impl CompactionPass {
                     CleanedBatch::Changed(batch) => batch,
                     CleanedBatch::Removed => continue,
                 };
+
                 if let Some(aborted) = self.transactions.keep_batch(kept.header()) {
                     cleaned.txn_index.append(&*self.fs, aborted)?;
                 }
@@ -305,6 +318,7 @@ impl CompactionPass {
             }
         }
         writer.flush()?;
+
         if differs {
             cleaned.seal()?;
             cleaned.sync()?;
@@ -319,11 +333,11 @@ impl CompactionPass {
     /// `Cleaner.cleanInto`).
     fn clean_batch(&self, batch: &RecordBatch, end: i64) -> Result<CleanedBatch> {
         let header = batch.header();
-        if header.base_offset > self.latest_offset
-            || (batch.is_control() && self.transactions.is_marker_needed(header))
-        {
+        let is_unread = header.base_offset > self.latest_offset;
+        if is_unread || (batch.is_control() && self.transactions.is_marker_needed(header)) {
             return Ok(CleanedBatch::Unchanged);
         }
+
         let tombstones_may_go =
             header.attributes.has_delete_horizon() && self.now_ms >= header.base_timestamp;
         let horizon = self.now_ms.saturating_add(self.config.delete_retention_ms);
@@ -335,23 +349,27 @@ impl CompactionPass {
                 !is_aborted && self.should_retain_record(record, tombstones_may_go)
             }
         })?;
-        let is_empty = match retained {
-            Retained::Some(batch) => return Ok(CleanedBatch::Changed(batch)),
-            Retained::All => header.record_count == 0,
-            Retained::None => true,
-        };
+
+        match retained {
+            Retained::Some(batch) => Ok(CleanedBatch::Changed(batch)),
+            Retained::All if header.record_count != 0 => Ok(CleanedBatch::Unchanged),
+            // From here on, the batch has no records left.
+            _ if !self.is_header_needed(header, end) => Ok(CleanedBatch::Removed),
+            _ if header.record_count == 0 => Ok(CleanedBatch::Unchanged),
+            _ => Ok(CleanedBatch::Changed(batch.without_records())),
+        }
+    }
+
+    /// Whether a batch must stay as a header even if it has no records left.
+    fn is_header_needed(&self, header: &BatchHeader, end: i64) -> bool {
         // Keep the end of a segment, so that there is no gap between segments. Keep the end of the
         // pass, so that consumers reach the last stable offset.
-        let must_stay = [end, self.end_offset()].contains(&header.next_offset())
-            || self.epoch_starts.contains(&header.base_offset)
-            || self.last_offsets_of_producers.get(&header.producer_id)
-                == Some(&header.last_offset());
-        Ok(match (is_empty, must_stay) {
-            (false, _) => CleanedBatch::Unchanged,
-            (true, true) if header.record_count == 0 => CleanedBatch::Unchanged,
-            (true, true) => CleanedBatch::Changed(batch.without_records()),
-            (true, false) => CleanedBatch::Removed,
-        })
+        let ends_segment_or_pass = [end, self.end_offset()].contains(&header.next_offset());
+        let begins_epoch = self.epoch_starts.contains(&header.base_offset);
+        let is_last_of_producer =
+            self.last_offsets_of_producers.get(&header.producer_id) == Some(&header.last_offset());
+
+        ends_segment_or_pass || begins_epoch || is_last_of_producer
     }
 
     /// Kafka: `Cleaner.shouldRetainRecord`.
@@ -359,9 +377,11 @@ impl CompactionPass {
         if record.offset > self.latest_offset {
             return true;
         }
+
         // Drop a record without a key. It was written before compaction was turned on for the
         // topic.
         let Some(key) = &record.key else { return false };
+
         let is_last = self.map.get(key).is_none_or(|last| record.offset >= last);
         is_last && (record.value.is_some() || !tombstones_may_go)
     }
@@ -396,6 +416,7 @@ impl SegmentWriter<'_> {
         if !parts.is_empty() {
             self.segment.append(&mut parts, &headers, self.interval)?;
         }
+
         self.batches.clear();
         self.bytes = 0;
         Ok(())
@@ -408,7 +429,10 @@ fn group_segments_by_size(
     config: &LogConfig,
 ) -> Vec<Vec<Arc<LogSegment>>> {
     let limit = u64::try_from(config.segment_bytes).unwrap_or(0);
+
+    // An entry of the time index has 12 bytes, which is more than one of the offset index.
     let max_entries = usize::try_from(config.segment_index_bytes).unwrap_or(0) / 12;
+
     let mut groups: Vec<Vec<Arc<LogSegment>>> = Vec::new();
     let mut size = 0;
     let mut entries = 0;
@@ -419,19 +443,18 @@ fn group_segments_by_size(
                 && entries + segment.index_entries() <= max_entries
                 && span <= i64::from(i32::MAX)
         });
-        match groups.last_mut().filter(|_| fits) {
-            Some(group) => {
-                size += segment.size();
-                entries += segment.index_entries();
-                group.push(segment);
-            }
-            None => {
-                size = segment.size();
-                entries = segment.index_entries();
-                groups.push(vec![segment]);
-            }
+
+        if fits && let Some(group) = groups.last_mut() {
+            size += segment.size();
+            entries += segment.index_entries();
+            group.push(segment);
+        } else {
+            size = segment.size();
+            entries = segment.index_entries();
+            groups.push(vec![segment]);
         }
     }
+
     groups
 }
 
@@ -454,8 +477,9 @@ impl CleanedTransactions {
     /// Returns the aborted transaction that a batch or a marker belongs to.
     pub(super) fn find_aborted(&self, header: &BatchHeader) -> Option<AbortedTxn> {
         let (_, next) = self.aborted.range((header.producer_id, header.base_offset)..).next()?;
-        (next.producer_id == header.producer_id && next.first_offset <= header.base_offset)
-            .then_some(*next)
+        let contains_batch =
+            next.producer_id == header.producer_id && next.first_offset <= header.base_offset;
+        contains_batch.then_some(*next)
     }
 
     /// Whether the marker still ends a batch. A batch without records counts, because it opens a
@@ -472,6 +496,7 @@ impl CleanedTransactions {
             // An entry without its marker would hide the producer's later transactions.
             return self.find_aborted(header).filter(|_| header.record_count > 0);
         }
+
         if header.attributes.is_transactional() {
             self.with_batches.insert(header.producer_id);
         }
@@ -488,7 +513,9 @@ pub(super) const MAX_KEYS: usize = 917_504;
 #[derive(Debug)]
 pub(super) struct OffsetMap {
     offsets: HashMap<u128, i64>,
-    secrets: (RandomState, RandomState),
+    /// The two halves of a hash come from hashers with different seeds.
+    high_hasher: RandomState,
+    low_hasher: RandomState,
     capacity: usize,
 }
 
@@ -496,7 +523,8 @@ impl OffsetMap {
     pub(super) fn new(capacity: usize) -> Self {
         Self {
             offsets: HashMap::new(),
-            secrets: (RandomState::new(), RandomState::new()),
+            high_hasher: RandomState::new(),
+            low_hasher: RandomState::new(),
             capacity,
         }
     }
@@ -522,8 +550,8 @@ impl OffsetMap {
     }
 
     fn hash(&self, key: &[u8]) -> u128 {
-        let high = self.secrets.0.hash_one(key);
-        let low = self.secrets.1.hash_one(key);
+        let high = self.high_hasher.hash_one(key);
+        let low = self.low_hasher.hash_one(key);
         u128::from(high) << 64 | u128::from(low)
     }
 }

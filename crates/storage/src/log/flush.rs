@@ -80,11 +80,13 @@ pub(crate) struct PendingClose {
 impl PendingClose {
     pub(crate) fn sync_files(&self) -> Result<()> {
         self.flush.segments.iter().try_for_each(|segment| segment.sync())?;
+
         // Sync the transaction index. The next open may start at the snapshot, and then does not
         // rebuild the entries before it.
         if !self.flush.has(&self.active) {
             self.active.txn_index.sync()?;
         }
+
         let mut staged = self.epochs.iter().chain(&self.snapshot);
         staged.try_for_each(|staged| staged.sync(&*self.flush.fs).at(&staged.path))
     }
@@ -150,7 +152,9 @@ impl Log {
             // The file could not be opened for the sync. Nothing was lost, so the log can continue.
             return result;
         }
+
         self.poison_on_error(result)?;
+
         // Do not move the recovery point after a truncation, because the synced offsets may now
         // hold different records.
         if pending.truncations == self.truncations {
@@ -190,11 +194,14 @@ impl Log {
         if interval == i64::MAX {
             return Ok((None, None));
         }
+
+        // If the clock was set back, `waited` is negative and the elapsed time is unknown, so the
+        // log is flushed at once.
         let waited = now_ms.saturating_sub(self.flush_state.last_flush_ms);
-        // The clock was set back, so the elapsed time is unknown: flush now.
         if (0..interval).contains(&waited) {
             return Ok((None, Some(interval - waited)));
         }
+
         self.flush_state.last_flush_ms = now_ms;
         Ok((self.begin_flush(self.log_end_offset())?, Some(interval)))
     }
@@ -221,29 +228,34 @@ impl Log {
         self.check_not_poisoned()?;
         self.poisoned = Some("the log was closed".to_owned());
         self.active.seal()?;
+
         let end = self.log_end_offset();
         if end == 0 && self.truncations == 0 {
             // The log never had any records.
             return Ok(None);
         }
+
         let mut flush = self.pending_flush(end);
         if self.truncations > 0 && !flush.has(&self.active) {
             // The truncated file may still be longer on disk, so sync it too.
             flush.segments.push(Arc::clone(&self.active));
         }
+
         let is_short = is_one_of_many && self.active.size() <= SHORT_SEGMENT_BYTES;
         let base = self.active.base_offset();
         let snapshots =
             if is_short && base == 0 { BTreeSet::new() } else { self.snapshot_offsets()? };
+
+        // The next open can replay a short segment if it knows the producers at the segment's
+        // start: there were none, or a snapshot has them.
         let is_replayed = is_short && (base == 0 || snapshots.contains(&base));
-        let stage = || {
-            stage_snapshot(
-                &*self.fs,
-                &segment_file(&self.dir, end, SNAPSHOT_SUFFIX),
-                &self.producer_state,
-            )
+        let snapshot = if is_replayed || snapshots.contains(&end) {
+            None
+        } else {
+            let path = segment_file(&self.dir, end, SNAPSHOT_SUFFIX);
+            Some(stage_snapshot(&*self.fs, &path, &self.producer_state)?)
         };
-        let snapshot = (!is_replayed && !snapshots.contains(&end)).then(stage).transpose()?;
+
         let epochs = flush.epochs.file.stage(&flush.epochs.entries, flush.epochs.flush)?;
         let has_older_snapshots = snapshot.is_some() && !snapshots.is_empty();
         Ok(Some(PendingClose {
@@ -294,7 +306,7 @@ impl Log {
     }
 
     fn unsynced_dirs(&self) -> Vec<PathBuf> {
-        let parent = self.dir.parent().filter(|_| !self.flush_state.parent_synced);
+        let parent = if self.flush_state.parent_synced { None } else { self.dir.parent() };
         std::iter::once(self.dir.clone()).chain(parent.map(PathBuf::from)).collect()
     }
 
@@ -334,8 +346,13 @@ impl Log {
 
     pub(super) fn poison_on_error<T>(&mut self, result: Result<T>) -> Result<T> {
         if let Err(error) = &result {
-            tracing::error!(dir = %self.dir.display(), %error, "the log accepts no appends until it is recovered");
+            tracing::error!(
+                dir = %self.dir.display(),
+                %error,
+                "the log accepts no appends until it is recovered"
+            );
             self.poisoned.get_or_insert(error.to_string());
+
             if let StorageError::Io { path, source } = error
                 && is_transient(source)
             {
@@ -351,9 +368,11 @@ impl Log {
     /// belong to no segment.
     pub(super) fn take_snapshot(&mut self) -> Result<()> {
         let path = segment_file(&self.dir, self.log_end_offset(), SNAPSHOT_SUFFIX);
+
         // Recovery may start at the snapshot, and then does not rebuild the entries before it.
         let synced = self.active.txn_index.sync();
         self.poison_on_error(synced)?;
+
         write_snapshot(&*self.fs, &path, &self.producer_state)?;
         self.remove_stray_snapshots()
     }

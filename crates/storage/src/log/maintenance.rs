@@ -56,13 +56,16 @@ impl DetachedSegment {
     /// Deletes the files. That takes long for large ones, and needs no lock on the log.
     pub(crate) fn remove_files(self) -> Result<()> {
         let Self { fs, dir, base_offset, start_marker, next_base_offset, epochs } = self;
+
         // Write the epochs while the batches exist, because recovery cannot find them anywhere else
         // afterwards.
         epochs.iter().try_for_each(PendingEpochs::write)?;
+
         // Move the marker durably first, because otherwise the deletion would look like a loss
         // after a crash.
         move_start_marker(&*fs, &dir, start_marker, next_base_offset)?;
         fs.sync_dir(&dir).at(&dir)?;
+
         remove_files(&*fs, &dir, base_offset, "")?;
         remove_snapshot(&*fs, &dir, base_offset)?;
         // Sync after each segment: recovery treats a gap between segments as lost data.
@@ -88,10 +91,12 @@ impl Log {
             let result = self.write_epochs_if_empty();
             return self.poison_on_error(result);
         }
+
         let segments = self.shared.segments();
         if segments.first().is_none_or(|first| offset <= first.base_offset()) {
             return self.truncate_fully_and_start_at(offset.max(0), now_ms);
         }
+
         let result = self
             .truncate_segments(&segments, offset)
             .and_then(|()| self.remove_trailing_gap(now_ms));
@@ -122,6 +127,7 @@ impl Log {
         let start = self.log_start_offset();
         let last = segments.iter().rfind(|segment| segment.size() > 0);
         let end = last.map_or(start, |last| last.next_offset().max(start));
+
         if end >= self.log_end_offset() {
             Ok(())
         } else if end == start {
@@ -135,15 +141,18 @@ impl Log {
         let keep = segments.partition_point(|segment| segment.base_offset() <= offset);
         let (kept, dropped) = segments.split_at(keep);
         let Some(active) = kept.last() else { return Ok(()) };
+
         // Hide the records from readers before removing them.
         self.shared.log_end_offset.fetch_min(offset, Ordering::AcqRel);
         self.shared.set_segments(kept.to_vec());
         self.active = Arc::clone(active);
+
         for segment in dropped.iter().rev() {
             remove_files(&*self.fs, &self.dir, segment.base_offset(), "")?;
         }
         active.activate()?;
         active.truncate_to(offset)?;
+
         self.complete_truncation(active.next_offset())
     }
 
@@ -160,24 +169,30 @@ impl Log {
 
     fn restart_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         self.remove_start_marker()?;
+
         let old = self.shared.segments();
         self.shared.log_end_offset.fetch_min(self.log_start_offset(), Ordering::AcqRel);
         for segment in old.iter().rev() {
             remove_files(&*self.fs, &self.dir, segment.base_offset(), "")?;
         }
+
         // Empty the file before the new segment exists. After a crash, its last epoch would count
         // as that of the records before `offset`.
         self.shared.leader_epochs.write().clear();
         self.epochs_before(offset).write()?;
+
         let segment = Arc::new(LogSegment::open(&*self.fs, &self.dir, offset, now_ms)?);
         segment.activate()?;
         self.shared.set_segments(vec![Arc::clone(&segment)]);
         self.active = segment;
         self.shared.log_start_offset.store(offset, Ordering::Release);
+
         for snapshot in self.snapshot_offsets()? {
             remove_snapshot(&*self.fs, &self.dir, snapshot)?;
         }
+
         self.complete_truncation(offset)?;
+
         // Sync the directory. An empty log that starts here counts as in sync. Without its
         // directory, it would start at 0 again.
         self.sync_names()
@@ -190,14 +205,18 @@ impl Log {
             epochs.truncate_from_end(end);
             self.shared.log_end_offset.store(end, Ordering::Release);
         }
+
         self.shared.log_start_offset.fetch_min(end, Ordering::AcqRel);
         self.write_epochs_if_empty()?;
+
         self.flush_state.recovery_point = self.flush_state.recovery_point.min(end);
         self.compaction_state.first_dirty_offset =
             self.compaction_state.first_dirty_offset.min(end);
+
         let unreplicated = self.shared.unstable.first_unreplicated_marker().unwrap_or(end);
         self.rebuild_producer_state(self.snapshot_offsets()?, unreplicated, None)?;
         self.last_expiry_check_offset = 0;
+
         if self.fsync == FsyncPolicy::EveryBatch {
             self.active.sync()?;
         } else {
@@ -220,6 +239,7 @@ impl Log {
         if offset > end || offset < 0 {
             return Err(StorageError::OffsetOutOfRange { offset, start, end });
         }
+
         if offset > start {
             self.shared.log_start_offset.store(offset, Ordering::Release);
             self.shared.leader_epochs.write().truncate_from_start(offset);
@@ -251,21 +271,27 @@ impl Log {
         high_watermark: i64,
     ) -> Result<Option<DetachedSegment>> {
         self.check_not_poisoned()?;
+
         let segments = self.shared.segments();
         let Some(oldest) = segments.first() else { return Ok(None) };
         if !self.is_deletable(oldest, &segments, now_ms, high_watermark) {
             return Ok(None);
         }
+
+        // A log always has a segment, so the only one needs a successor before it can go.
         if segments.len() == 1 {
             self.roll(self.log_end_offset(), now_ms)?;
         }
+
         let kept = self.shared.segments().iter().skip(1).cloned().collect::<Vec<_>>();
         let start = kept.first().map_or(0, |first| first.base_offset());
-        let epochs = (self.flush_state.recovery_point < start)
-            .then(|| self.epochs_before(self.log_end_offset()));
+        let has_unflushed_records = self.flush_state.recovery_point < start;
+        let epochs = has_unflushed_records.then(|| self.epochs_before(self.log_end_offset()));
+
         self.shared.log_start_offset.fetch_max(start, Ordering::AcqRel);
         self.shared.set_segments(kept);
         self.shared.leader_epochs.write().truncate_from_start(self.log_start_offset());
+
         let fs = Arc::clone(&self.fs);
         let dir = self.dir.clone();
         let base_offset = oldest.base_offset();
@@ -295,16 +321,22 @@ impl Log {
         if is_empty || end > high_watermark {
             return false;
         }
+
+        let retention_ms = self.config.retention_ms;
+        let is_expired = policy.delete
+            && retention_ms >= 0
+            && now_ms.saturating_sub(oldest.newest_timestamp()) > retention_ms;
+
+        // The size limit deletes a segment only if the log still has `retention.bytes` without it.
+        // A negative setting means no limit.
         let size: u64 = segments.iter().map(|segment| segment.size()).sum();
-        let retention_bytes =
-            u64::try_from(self.config.retention_bytes).ok().filter(|_| policy.delete);
-        let retention_ms = Some(self.config.retention_ms).filter(|ms| *ms >= 0 && policy.delete);
-        let expired =
-            retention_ms.is_some_and(|ms| now_ms.saturating_sub(oldest.newest_timestamp()) > ms);
-        let too_much =
-            retention_bytes.is_some_and(|limit| size.saturating_sub(limit) >= oldest.size());
-        let before_start = next.is_some() && end <= self.log_start_offset();
-        expired || (too_much && size > 0) || before_start
+        let exceeds_size = policy.delete
+            && size > 0
+            && u64::try_from(self.config.retention_bytes)
+                .is_ok_and(|limit| size.saturating_sub(limit) >= oldest.size());
+
+        let is_before_start = next.is_some() && end <= self.log_start_offset();
+        is_expired || exceeds_size || is_before_start
     }
 
     /// Changes `producer.id.expiration.ms`.
@@ -341,6 +373,7 @@ impl Log {
     /// Storage errors.
     pub(crate) fn rename_for_deletion(&mut self) -> Result<PathBuf> {
         self.poisoned = Some("the log was deleted".to_owned());
+
         let renamed = self.dir.with_file_name(self.deleted_dir_name());
         self.fs.rename(&self.dir, &renamed).at(&self.dir)?;
         Ok(renamed)
@@ -354,6 +387,7 @@ impl Log {
     /// Storage errors.
     pub(crate) fn rename_to_stray(&mut self) -> Result<PathBuf> {
         self.poisoned = Some("the topic of the log is unknown".to_owned());
+
         let mut renamed = self.dir.with_file_name(self.dir_name_with_topic_id(STRAY_SUFFIX));
         for number in 2.. {
             if !self.fs.exists(&renamed) {
@@ -363,6 +397,7 @@ impl Log {
                 .dir
                 .with_file_name(self.dir_name_with_topic_id(&format!(".{number}{STRAY_SUFFIX}")));
         }
+
         self.fs.rename(&self.dir, &renamed).at(&self.dir)?;
         Ok(renamed)
     }
@@ -391,11 +426,12 @@ impl Log {
         let bases = self.segment_base_offsets();
         let snapshots = self.snapshot_offsets()?;
         let newest = snapshots.iter().next_back().copied();
-        for snapshot in snapshots
-            .into_iter()
-            .filter(|offset| !bases.contains(offset) && Some(*offset) != newest)
-        {
-            remove_snapshot(&*self.fs, &self.dir, snapshot)?;
+
+        for snapshot in snapshots {
+            let is_needed = bases.contains(&snapshot) || Some(snapshot) == newest;
+            if !is_needed {
+                remove_snapshot(&*self.fs, &self.dir, snapshot)?;
+            }
         }
         Ok(())
     }
@@ -430,6 +466,7 @@ impl Log {
             group.remove_files()?;
             return Ok(false);
         }
+
         let new = group.replace_files(now_ms);
         self.complete_swap(group, new)?;
         Ok(true)
@@ -460,14 +497,17 @@ impl Log {
     /// The position of the group's old segments, if all are still in the log and none is active.
     fn find_segments(&self, group: &CleanedGroup) -> Option<Range<usize>> {
         let segments = self.shared.segments();
+
         let is_first = |segment: &Arc<LogSegment>| {
             group.old.first().is_some_and(|old| Arc::ptr_eq(old, segment))
         };
         let at = segments.iter().position(is_first)?;
+
         let range = at..at + group.old.len();
         let found = segments.get(range.clone())?;
         let is_same = found.iter().zip(&group.old).all(|(found, old)| Arc::ptr_eq(found, old));
-        (is_same && range.end < segments.len()).then_some(range)
+        let includes_active = range.end >= segments.len();
+        (is_same && !includes_active).then_some(range)
     }
 }
 
@@ -481,11 +521,11 @@ pub(super) fn remove_snapshot(fs: &dyn FileSystem, dir: &Path, offset: i64) -> R
     }
 }
 
-const PREFIX: &str = "first-segment-";
+const START_MARKER_PREFIX: &str = "first-segment-";
 
 /// The offset in the file name of a start marker.
 pub(super) fn parse_start_marker(name: &str) -> Option<i64> {
-    name.strip_prefix(PREFIX)?.parse().ok()
+    name.strip_prefix(START_MARKER_PREFIX)?.parse().ok()
 }
 
 /// Moves the marker from the offset `from` to `to`, or creates it there. Does not sync the
@@ -508,7 +548,7 @@ fn existing_marker(fs: &dyn FileSystem, dir: &Path, offset: Option<i64>) -> Opti
 }
 
 fn marker_path(dir: &Path, offset: i64) -> PathBuf {
-    dir.join(format!("{PREFIX}{offset}"))
+    dir.join(format!("{START_MARKER_PREFIX}{offset}"))
 }
 
 /// Suffix of a segment that is being written.
@@ -537,12 +577,15 @@ impl CleanedGroup {
         let fs = &*self.fs;
         let dir = self.dir.as_path();
         let base = self.base_offset();
+
         fs.sync_dir(dir).at(dir)?;
         rename(fs, dir, base, &INDEXES, CLEANED, SWAP)?;
         rename(fs, dir, base, &BATCHES, CLEANED, SWAP)?;
+
         let others = || self.old.iter().skip(1).map(|segment| segment.base_offset());
         complete_replacement(&self.fs, dir, base, others())?;
         others().try_for_each(|other| remove_snapshot(fs, dir, other))?;
+
         let new = LogSegment::open(fs, dir, base, now_ms)?;
         new.load()?;
         if self.old.iter().any(|segment| segment.txn_index.has_file()) {
@@ -568,6 +611,7 @@ pub(super) fn finish_swaps(
         let segments = names.filter_map(parse_segment_file);
         segments.filter(|(_, suffix)| *suffix == LOG_SUFFIX).map(|(base, _)| base).collect()
     };
+
     let old = bases("");
     let swapped = bases(SWAP);
     for base in &swapped {
@@ -581,6 +625,7 @@ pub(super) fn finish_swaps(
         let replaced = old.iter().copied().filter(|other| other > base && *other < end);
         complete_replacement(fs, dir, *base, replaced)?;
     }
+
     Ok(!swapped.is_empty())
 }
 
@@ -597,6 +642,7 @@ fn complete_replacement(
     for other in others {
         remove_files(&**fs, dir, other, "")?;
     }
+
     rename(&**fs, dir, base, &INDEXES, SWAP, "")?;
     rename(&**fs, dir, base, &BATCHES, SWAP, "")
 }

@@ -396,6 +396,8 @@ impl Log {
             } else {
                 self.config.segment_ms
             },
+
+            // An entry of the offset index has 8 bytes, and one of the time index has 12.
             max_index_entries: entries(8).max(1),
             // Kafka reserves one entry of the time index for the end of the segment.
             max_time_index_entries: entries(12).saturating_sub(1).max(1),
@@ -450,6 +452,7 @@ impl UnstableTransactions {
         if !self.has_any.load(Ordering::Acquire) {
             return None;
         }
+
         self.change(|offsets| {
             while let Some(ended) =
                 offsets.unreplicated.pop_front_if(|ended| ended.last_offset < high_watermark)

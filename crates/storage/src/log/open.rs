@@ -61,45 +61,39 @@ impl Log {
         let (epochs_file, mut leader_epochs) =
             LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
         let opened = open_segments(&fs, &dir, &mut files, &options, &mut leader_epochs, now_ms)?;
-        let mut damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
-        let lost_segment = files.first_lost_segment(&opened.segments);
+
+        let mut damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let found = ClosedLog::of(&opened.segments);
-        if options
+        let has_lost_aborts = options
             .closed
-            .is_some_and(|closed| found.aborted_transactions < closed.aborted_transactions)
-        {
-            tracing::warn!(dir = %dir.display(), "rebuilding the transaction indexes: entries are missing since the shutdown");
+            .is_some_and(|closed| found.aborted_transactions < closed.aborted_transactions);
+        if has_lost_aborts {
+            tracing::warn!(
+                dir = %dir.display(),
+                "rebuilding the transaction indexes: entries are missing since the shutdown"
+            );
             damaged_from = Some(first);
         }
-        let active = match opened.segments.last() {
-            Some(segment) => Arc::clone(segment),
-            None => {
-                return Err(StorageError::InvalidState(format!(
-                    "{} has no segment",
-                    dir.display()
-                )));
-            }
+
+        let Some(active) = opened.segments.last().map(Arc::clone) else {
+            return Err(StorageError::InvalidState(format!("{} has no segment", dir.display())));
         };
         active.activate()?;
         let log_end_offset = active.next_offset();
-        let expected_start = files.start_marker.map(|marker| marker.max(options.log_start_offset));
-        let first_gap =
-            expected_start.filter(|start| *start < first).or(opened.first_gap).or(lost_segment);
+
+        let first_gap = files.first_gap(&opened, options.log_start_offset);
         let integrity =
             check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
-        if let LogIntegrity::Damaged { from_offset } = integrity {
-            files.mark_damage(&*fs, &dir, from_offset)?;
-        }
-        let integrity = files
-            .damage_marker
-            .map_or(integrity, |from_offset| LogIntegrity::Damaged { from_offset });
-        for base in files.indexes_between_segments() {
-            let path = segment_file(&dir, base, INDEX_SUFFIX);
-            fs.remove_file(&path).at(&path)?;
-        }
+        let integrity = files.save_integrity(&*fs, &dir, integrity)?;
+
         let recovery_point =
             if options.clean_shutdown { log_end_offset } else { options.recovery_point };
+        let first_dirty_offset = if options.first_dirty_offset <= log_end_offset {
+            options.first_dirty_offset
+        } else {
+            0
+        };
         let mut log = Self {
             shared: Arc::new(SharedLog {
                 segments: RwLock::new(opened.segments.into()),
@@ -127,18 +121,14 @@ impl Log {
                 last_flush_ms: now_ms,
                 parent_synced: false,
             },
-            compaction_state: CompactionState {
-                first_dirty_offset: Some(options.first_dirty_offset)
-                    .filter(|offset| *offset <= log_end_offset)
-                    .unwrap_or(0),
-                disabled: false,
-            },
+            compaction_state: CompactionState { first_dirty_offset, disabled: false },
             truncations: 0,
             last_expiry_check_offset: 0,
             poisoned: None,
             integrity,
             start_marker: files.start_marker,
         };
+
         if files.start_marker.is_some() || files.segments.len() > 1 {
             log.set_start_marker(first)?;
         }
@@ -149,15 +139,21 @@ impl Log {
             damaged_from,
             now_ms,
         )?;
-        for segment in log.shared.segments().iter() {
-            // A missing index may have been empty. Create it, because otherwise each start would
-            // scan the log again.
-            if files.with_aborts.contains(&segment.base_offset()) && !segment.txn_index.has_file() {
-                segment.txn_index.load(&*log.fs)?;
-            }
-        }
+        log.create_missing_txn_indexes(&files.with_aborts)?;
         log.remove_trailing_gap(now_ms)?;
         Ok(log)
+    }
+
+    /// Creates the transaction indexes that the segments in `with_aborts` still lack after the
+    /// rebuild. Such an index may have been empty, and without it each start would scan the log
+    /// again.
+    fn create_missing_txn_indexes(&self, with_aborts: &BTreeSet<i64>) -> Result<()> {
+        for segment in self.shared.segments().iter() {
+            if with_aborts.contains(&segment.base_offset()) && !segment.txn_index.has_file() {
+                segment.txn_index.load(&*self.fs)?;
+            }
+        }
+        Ok(())
     }
 
     fn finish_open(
@@ -172,12 +168,15 @@ impl Log {
             // All records before the checkpointed start were deleted, so restart there.
             return self.truncate_fully_and_start_at(self.log_start_offset(), now_ms);
         }
+
         self.shared
             .leader_epochs
             .write()
             .restrict_to(self.log_start_offset()..self.log_end_offset());
+
         let recovered_from = recovered.first().map_or(i64::MAX, |segment| segment.base_offset());
         self.rebuild_producer_state(snapshots, high_watermark.min(recovered_from), damaged_from)?;
+
         // A log that was closed properly is on disk already. A new log syncs its directories with
         // its first batch.
         if self.fsync == FsyncPolicy::EveryBatch && !recovered.is_empty() {
@@ -209,15 +208,22 @@ impl Log {
         let segments = self.shared.segments();
         let markers_from =
             markers_from.max(segments.first().map_or(0, |first| first.base_offset()));
-        let (mut state, mut from) = self.newest_snapshot(&snapshots)?;
+
+        // The scan starts at a snapshot. If it must see markers before the newest one, it starts at
+        // an older one, and the newest is set aside until the scan reaches it.
+        let mut start = self.newest_snapshot(&snapshots)?;
         let mut newest = None;
         let needed =
-            state.has_markers().then_some(markers_from).into_iter().chain(damaged_from).min();
-        if let Some(needed) = needed.filter(|needed| *needed < from) {
+            start.state.has_markers().then_some(markers_from).into_iter().chain(damaged_from).min();
+        if let Some(needed) = needed
+            && needed < start.offset
+        {
             snapshots.retain(|offset| *offset <= needed);
-            newest = Some((state, from));
-            (state, from) = self.newest_snapshot(&snapshots)?;
+            newest = Some(start);
+            start = self.newest_snapshot(&snapshots)?;
         }
+        let ProducerSnapshot { mut state, offset: from } = start;
+
         let mut unreplicated = VecDeque::new();
         // Include batches before the log start offset: DeleteRecords does not reset the sequence
         // numbers of producers.
@@ -228,13 +234,15 @@ impl Log {
                 if !batch.header.has_producer_id() || batch.header.base_offset < from {
                     continue;
                 }
+
                 // The newest snapshot wins: compaction may have removed batches and markers before
                 // it.
-                if let Some((newest, _)) =
-                    newest.take_if(|(_, offset)| *offset <= batch.header.base_offset)
+                if let Some(newest) =
+                    newest.take_if(|newest| newest.offset <= batch.header.base_offset)
                 {
-                    state = newest;
+                    state = newest.state;
                 }
+
                 if batch.header.attributes.is_control() {
                     let marker = EndTransactionMarker::from_batch(&scanner.read(&batch)?);
                     let completed = state.update_marker(&batch.header, marker);
@@ -246,13 +254,16 @@ impl Log {
                     state.update_data(&batch.header);
                 }
             }
+
             segment.txn_index.replace_from(&*self.fs, from, &aborted)?;
             if !Arc::ptr_eq(segment, &self.active) {
                 segment.txn_index.sync()?;
             }
         }
+
         self.active.txn_index.replace_from(&*self.fs, self.log_end_offset(), &[])?;
-        let state = newest.map_or(state, |(newest, _)| newest);
+
+        let state = newest.map_or(state, |newest| newest.state);
         self.shared.unstable.replace(&state.open_transactions, unreplicated);
         self.producer_state = state;
         self.has_read_older_batches = false;
@@ -276,30 +287,41 @@ impl Log {
 
     /// Loads the newest valid snapshot up to the log end offset. Deletes corrupt snapshots and
     /// those after the log end offset.
-    fn newest_snapshot(&self, snapshots: &BTreeSet<i64>) -> Result<(ProducerStateManager, i64)> {
+    fn newest_snapshot(&self, snapshots: &BTreeSet<i64>) -> Result<ProducerSnapshot> {
         for &offset in snapshots.iter().rev() {
             let path = segment_file(&self.dir, offset, SNAPSHOT_SUFFIX);
             if offset <= self.log_end_offset() {
                 match read_snapshot(&*self.fs, &path) {
-                    Ok(state) => return Ok((state, offset)),
+                    Ok(state) => return Ok(ProducerSnapshot { state, offset }),
                     Err(error) => {
-                        tracing::warn!(%error, "ignoring the producer snapshot: the state is read \
-                            from an older one and the log");
+                        tracing::warn!(
+                            %error,
+                            "ignoring the producer snapshot: the state is read from an older one \
+                             and the log"
+                        );
                     }
                 }
             }
+
             self.fs.remove_file(&path).at(&path)?;
             // A power cut must not restore the snapshot when the log has other batches before its
             // offset.
             self.fs.sync_dir(&self.dir).at(&self.dir)?;
         }
-        Ok((ProducerStateManager::default(), 0))
+
+        Ok(ProducerSnapshot { state: ProducerStateManager::default(), offset: 0 })
     }
 
     /// Offsets of all existing snapshots, sorted.
     pub(super) fn snapshot_offsets(&self) -> Result<BTreeSet<i64>> {
         Ok(offsets_in_names(&self.fs.list(&self.dir).at(&self.dir)?, SNAPSHOT_SUFFIX))
     }
+}
+
+/// The state of the producers after all batches before `offset`.
+struct ProducerSnapshot {
+    state: ProducerStateManager,
+    offset: i64,
 }
 
 /// Compares an opened log with what the checkpoints say about it, and warns of lost records.
@@ -312,20 +334,35 @@ fn check_integrity(
 ) -> LogIntegrity {
     let high_watermark = options.high_watermark;
     if end < high_watermark {
-        tracing::warn!(%partition, end, high_watermark, "the log ends below its high watermark: committed records are lost unless another \
-            replica has them");
+        tracing::warn!(
+            %partition,
+            end,
+            high_watermark,
+            "the log ends below its high watermark: committed records are lost unless another \
+             replica has them"
+        );
     }
+
     match (options.closed, first_gap) {
         (Some(closed), _) if closed.size == size && end >= options.recovery_point => {
             LogIntegrity::Intact
         }
         (Some(closed), _) => {
-            tracing::warn!(%partition, size, expected = closed.size, "the log has changed since the shutdown: records are lost unless another replica \
-                has them");
+            tracing::warn!(
+                %partition,
+                size,
+                expected = closed.size,
+                "the log has changed since the shutdown: records are lost unless another replica \
+                 has them"
+            );
             LogIntegrity::Damaged { from_offset: 0 }
         }
         (None, Some(from_offset)) => {
-            tracing::warn!(%partition, from_offset, "the log has a gap: records are lost unless another replica has them");
+            tracing::warn!(
+                %partition,
+                from_offset,
+                "the log has a gap: records are lost unless another replica has them"
+            );
             LogIntegrity::Damaged { from_offset }
         }
         (None, None) => LogIntegrity::Unverified,
@@ -357,6 +394,7 @@ fn recent_batches(segments: &[Arc<LogSegment>]) -> Result<Vec<BatchHeader>> {
         tails.push((segment, wanted));
         wanted = wanted.saturating_sub(segment.size());
     }
+
     let mut recent = Vec::new();
     for (segment, bytes) in tails.into_iter().rev() {
         let mut scanner = segment.scan_tail(bytes)?;
@@ -391,6 +429,43 @@ struct LogFiles {
 }
 
 impl LogFiles {
+    /// The first offset that is missing in the log: before its first segment, or in a later gap.
+    fn first_gap(&self, opened: &OpenedSegments, log_start_offset: i64) -> Option<i64> {
+        let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
+        let expected_start = self.start_marker.map(|marker| marker.max(log_start_offset));
+        if let Some(start) = expected_start
+            && start < first
+        {
+            return Some(start);
+        }
+
+        opened.first_gap.or(self.first_lost_segment(&opened.segments))
+    }
+
+    /// Marks newly found damage on disk. Returns the integrity of the log, which includes damage
+    /// that was marked before.
+    fn save_integrity(
+        &mut self,
+        fs: &dyn FileSystem,
+        dir: &Path,
+        found: LogIntegrity,
+    ) -> Result<LogIntegrity> {
+        if let LogIntegrity::Damaged { from_offset } = found {
+            self.mark_damage(fs, dir, from_offset)?;
+        }
+
+        // These indexes may be the only sign of a lost segment, so they go after the marker exists.
+        for base in self.indexes_between_segments() {
+            let path = segment_file(dir, base, INDEX_SUFFIX);
+            fs.remove_file(&path).at(&path)?;
+        }
+
+        Ok(match self.damage_marker {
+            Some(from_offset) => LogIntegrity::Damaged { from_offset },
+            None => found,
+        })
+    }
+
     /// The first gap that has an index, but no segment. The indexes of a segment are deleted first,
     /// so compaction cannot have caused such a gap.
     fn first_lost_segment(&self, segments: &[Arc<LogSegment>]) -> Option<i64> {
@@ -423,6 +498,7 @@ impl LogFiles {
             Some(old) => fs.rename(&segment_file(dir, old, DAMAGED_SUFFIX), &marker).at(&marker)?,
             None => drop(fs.open(&marker, OpenMode::Create).at(&marker)?),
         }
+
         self.damage_marker = Some(from_offset);
         fs.sync_dir(dir).at(dir)
     }
@@ -437,9 +513,11 @@ impl LogFiles {
             }
             entries => entries.at(dir)?,
         };
+
         if finish_swaps(fs, dir, &entries)? {
             entries = fs.list(dir).at(dir)?;
         }
+
         let files = Self {
             segments: offsets_in_names(&entries, LOG_SUFFIX),
             offset_indexes: offsets_in_names(&entries, INDEX_SUFFIX),
@@ -450,25 +528,43 @@ impl LogFiles {
             damage_marker: offsets_in_names(&entries, DAMAGED_SUFFIX).pop_first(),
         };
         if files.damage_marker.is_some() {
-            tracing::warn!(dir = %dir.display(), "the log is still damaged: records are lost unless another replica has them");
+            tracing::warn!(
+                dir = %dir.display(),
+                "the log is still damaged: records are lost unless another replica has them"
+            );
         }
+
+        files.remove_leftovers(&**fs, dir, &entries)?;
+        Ok(files)
+    }
+
+    /// Deletes temporary files, outdated start markers, and indexes without a segment. An offset
+    /// index between two segments stays, because it shows that a segment was lost.
+    fn remove_leftovers(
+        &self,
+        fs: &dyn FileSystem,
+        dir: &Path,
+        entries: &[DirEntry],
+    ) -> Result<()> {
         let signs_of_damage: Vec<_> =
-            files.indexes_between_segments().map(|base| (base, INDEX_SUFFIX)).collect();
+            self.indexes_between_segments().map(|base| (base, INDEX_SUFFIX)).collect();
+
         for name in entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()) {
             let is_temporary = TEMPORARY_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
-            let is_orphan = parse_segment_file(name)
-                .filter(|file| !signs_of_damage.contains(file))
-                .is_some_and(|(base, suffix)| {
-                    INDEXES.contains(&suffix) && !files.segments.contains(&base)
-                });
+            let is_orphan = parse_segment_file(name).is_some_and(|(base, suffix)| {
+                INDEXES.contains(&suffix)
+                    && !self.segments.contains(&base)
+                    && !signs_of_damage.contains(&(base, suffix))
+            });
             let is_old_marker =
-                parse_start_marker(name).is_some_and(|at| Some(at) != files.start_marker);
+                parse_start_marker(name).is_some_and(|at| Some(at) != self.start_marker);
+
             if is_temporary || is_orphan || is_old_marker {
                 let path = dir.join(name);
                 fs.remove_file(&path).at(&path)?;
             }
         }
-        Ok(files)
+        Ok(())
     }
 
     /// Reads the transaction indexes. Returns the base offset of the first segment whose index is
@@ -486,11 +582,15 @@ impl LogFiles {
             let is_intact = if self.txn_indexes.contains(&base) {
                 segment.txn_index.load(fs)?
             } else if self.with_aborts.contains(&base) {
-                tracing::warn!(segment = %segment.path().display(), "rebuilding the missing transaction index");
+                tracing::warn!(
+                    segment = %segment.path().display(),
+                    "rebuilding the missing transaction index"
+                );
                 false
             } else {
                 self.offset_indexes.contains(&base)
             };
+
             if !is_intact {
                 damaged_from.get_or_insert(base);
             }
@@ -505,6 +605,8 @@ fn offsets_in_names(entries: &[DirEntry], suffix: &str) -> BTreeSet<i64> {
     parsed.filter(|(_, found)| *found == suffix).map(|(offset, _)| offset).collect()
 }
 
+/// Opens the segments in order, and recovers those that cannot be trusted. Deletes all segments
+/// after one that ends the log.
 fn open_segments(
     fs: &SharedFileSystem,
     dir: &Path,
@@ -516,67 +618,61 @@ fn open_segments(
     let mut opened =
         OpenedSegments { segments: Vec::new(), recovered: Vec::new(), first_gap: None };
     let interval = u64::try_from(options.config.index_interval_bytes).unwrap_or(0);
+    let is_compacted = options.config.cleanup_policy.compact;
     // Without its leader epochs, a follower cannot find where its log differs from the leader's. If
     // they are missing, rebuild them from the batches.
-    let is_all_deleted =
-        options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
-    // The entry of an emptied log does not cover the deleted records that have returned because
-    // their log start offset was lost.
-    let is_after_records =
-        |first: &EpochEntry| (1..=first.start_offset).contains(&options.recovery_point);
-    let lacks_epochs = epochs.entries().first().is_none_or(is_after_records) && !is_all_deleted;
+    let lacks_epochs = lacks_leader_epochs(epochs, options);
+
     let mut bases = files.segments.clone().into_iter().peekable();
     while let Some(base) = bases.next() {
         let segment = Arc::new(LogSegment::open(&**fs, dir, base, now_ms)?);
         let next_base = bases.peek().copied();
-        let unflushed = !options.clean_shutdown
+
+        let is_unflushed = !options.clean_shutdown
             && next_base.is_none_or(|next_base| next_base > options.recovery_point);
-        let recovered = unflushed
+        let needs_recovery = is_unflushed
             || (lacks_epochs && segment.size() > 0)
             || !check_and_load(&segment, options.clean_shutdown, interval)?;
-        let mut cut = 0;
-        let mut expected = base;
-        let mut gap_before_last = None;
-        if recovered {
-            cut = segment.recover(interval, |batch| {
-                let header = batch.header();
-                gap_before_last = (header.base_offset > expected.max(options.log_start_offset))
-                    .then_some(expected);
-                expected = header.next_offset();
-                let epoch = header.partition_leader_epoch;
-                epochs.assign_recovered(epoch, header.base_offset, header.last_offset());
-                Ok(())
-            })?;
-        }
+        let recovery = if needs_recovery {
+            recover_segment(&segment, options.log_start_offset, interval, epochs)?
+        } else {
+            SegmentRecovery::default()
+        };
+        let is_cut = recovery.invalid_bytes > 0;
         let end = segment.next_offset();
+        let overlaps_next = next_base.is_some_and(|next| next < end);
+
         // The CRC does not cover the base offset. A batch whose offset has grown is the last one
-        // that the recovery accepts.
-        if cut > 0
-            || next_base.is_some_and(|next| next < end)
-            || !options.config.cleanup_policy.compact
-        {
-            opened.first_gap = opened.first_gap.or(gap_before_last);
+        // that the recovery accepts. In a compacted log, a gap alone is no sign of that.
+        if is_cut || overlaps_next || !is_compacted {
+            opened.first_gap = opened.first_gap.or(recovery.gap_before_last);
         }
-        if unflushed {
+
+        if is_unflushed {
             opened.recovered.push(Arc::clone(&segment));
         }
         opened.segments.push(Arc::clone(&segment));
+
         // A crash damages only data after the recovery point. A corrupt batch before it costs only
         // the rest of its own segment (`LogLoader.recoverLog`).
-        let is_cut = |next| unflushed && (cut > 0 || is_lost_tail(end, next));
-        let ends_the_log = next_base.is_some_and(|next| next < end || is_cut(next));
+        let has_lost_tail =
+            is_unflushed && next_base.is_some_and(|next| is_cut || is_lost_tail(end, next));
+        let ends_the_log = overlaps_next || has_lost_tail;
         let is_gap = next_base.is_some_and(|next| end.max(options.log_start_offset) < next);
-        if is_gap && !ends_the_log && (cut > 0 || !options.config.cleanup_policy.compact) {
+        if is_gap && !ends_the_log && (is_cut || !is_compacted) {
             opened.first_gap.get_or_insert(end);
         }
+
+        // Mark the damage first, because the next steps remove its signs.
         if let Some(from_offset) = opened.first_gap
-            && (cut > 0 || ends_the_log)
+            && (is_cut || ends_the_log)
         {
             files.mark_damage(&**fs, dir, from_offset)?;
         }
-        if recovered {
-            segment.finish_recovery(cut)?;
+        if needs_recovery {
+            segment.finish_recovery(recovery.invalid_bytes)?;
         }
+
         if ends_the_log {
             break;
         }
@@ -584,16 +680,70 @@ fn open_segments(
             segment.seal()?;
         }
     }
+
     for base in bases {
-        tracing::warn!(dir = %dir.display(), base, "deleting a segment after the end of the recovered log");
+        tracing::warn!(
+            dir = %dir.display(),
+            base,
+            "deleting a segment after the end of the recovered log"
+        );
         remove_files(&**fs, dir, base, "")?;
         fs.sync_dir(dir).at(dir)?;
     }
+
     if opened.segments.is_empty() {
         let base = options.log_start_offset.max(0);
         opened.segments.push(Arc::new(LogSegment::open(&**fs, dir, base, now_ms)?));
     }
     Ok(opened)
+}
+
+/// Whether the file of the leader epochs lacks the epochs of records that the log may have.
+fn lacks_leader_epochs(epochs: &LeaderEpochFileCache, options: &LogOptions) -> bool {
+    let is_all_deleted =
+        options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
+    if is_all_deleted {
+        return false;
+    }
+
+    // The entry of an emptied log does not cover the deleted records that have returned because
+    // their log start offset was lost.
+    let is_after_records =
+        |first: &EpochEntry| (1..=first.start_offset).contains(&options.recovery_point);
+    epochs.entries().first().is_none_or(is_after_records)
+}
+
+/// What the recovery of a segment has found.
+#[derive(Default)]
+struct SegmentRecovery {
+    /// The number of bytes after the last valid batch.
+    invalid_bytes: u64,
+    /// The first missing offset, if there is a gap before the last valid batch.
+    gap_before_last: Option<i64>,
+}
+
+/// Checks all batches of a segment, and adds their leader epochs to `epochs`. Changes no file.
+fn recover_segment(
+    segment: &LogSegment,
+    log_start_offset: i64,
+    index_interval_bytes: u64,
+    epochs: &mut LeaderEpochFileCache,
+) -> Result<SegmentRecovery> {
+    let mut expected = segment.base_offset();
+    let mut gap_before_last = None;
+
+    let invalid_bytes = segment.recover(index_interval_bytes, |batch| {
+        let header = batch.header();
+        let follows_gap = header.base_offset > expected.max(log_start_offset);
+        gap_before_last = follows_gap.then_some(expected);
+        expected = header.next_offset();
+
+        let epoch = header.partition_leader_epoch;
+        epochs.assign_recovered(epoch, header.base_offset, header.last_offset());
+        Ok(())
+    })?;
+
+    Ok(SegmentRecovery { invalid_bytes, gap_before_last })
 }
 
 /// Whether the gap between two segments means that a power cut removed the end of the first one.
@@ -615,7 +765,11 @@ fn check_and_load(
         Ok(()) => Ok(true),
         Err(error @ StorageError::Io { .. }) => Err(error),
         Err(error) => {
-            tracing::warn!(path = %segment.path().display(), %error, "rebuilding the indexes of the segment");
+            tracing::warn!(
+                path = %segment.path().display(),
+                %error,
+                "rebuilding the indexes of the segment"
+            );
             Ok(false)
         }
     }

@@ -134,6 +134,7 @@ impl LogReader {
         if offset >= self.log_end_offset() {
             return Some(0);
         }
+
         let segments = self.shared.segments();
         let active = segments.last().filter(|active| offset >= active.base_offset())?;
         active.bytes_from(offset).ok()
@@ -200,6 +201,7 @@ impl LogView {
         let mut found = Vec::new();
         let segments = &self.segments;
         let first = segments.partition_point(|segment| segment.next_offset() <= from);
+
         'segments: for segment in &segments[first..] {
             let entries = segment.txn_index.entries();
             for entry in &entries[entries.partition_point(|entry| entry.last_offset < from)..] {
@@ -211,6 +213,7 @@ impl LogView {
                 }
             }
         }
+
         found
     }
 
@@ -236,6 +239,7 @@ impl LogView {
         if start_offset < start || start_offset > end {
             return Err(StorageError::OffsetOutOfRange { offset: start_offset, start, end });
         }
+
         let mut data = FetchData {
             records: Bytes::new(),
             first_batch_bytes: 0,
@@ -249,6 +253,7 @@ impl LogView {
         if start_offset >= bound {
             return Ok(data);
         }
+
         // In a compacted log, this segment may end before the requested offset.
         let first = segments
             .partition_point(|segment| segment.base_offset() <= start_offset)
@@ -264,6 +269,7 @@ impl LogView {
                 break;
             }
         }
+
         Ok(data)
     }
 
@@ -278,11 +284,13 @@ impl LogView {
             else {
                 continue;
             };
+
             let batch = scanner.read(&scanned)?;
             let found = find_record(&batch, |at, offset| at >= timestamp && offset >= start)?;
             if found.is_some() {
                 return Ok(found.filter(|found| found.offset < self.log_end_offset));
             }
+
             // The matching records of this batch are before the log start offset. Continue with the
             // next batches.
             while let Some(scanned) = scanner.next()? {
@@ -293,6 +301,7 @@ impl LogView {
                 }
             }
         }
+
         Ok(None)
     }
 
@@ -324,6 +333,7 @@ fn find_record(
         attributes,
         ..
     } = *batch.header();
+
     // All records have the timestamp of the batch, so there is no need to decompress it.
     if attributes.timestamp_type() == TimestampType::LogAppendTime
         && wanted(max_timestamp, base_offset)
@@ -334,6 +344,7 @@ fn find_record(
             leader_epoch,
         }));
     }
+
     Ok(read_inflated(|limit| {
         for record in batch.records(limit)? {
             let Record { timestamp, offset, .. } = record?;

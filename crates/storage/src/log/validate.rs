@@ -58,7 +58,9 @@ pub(super) fn parse_batches(mut bytes: Bytes, allow_truncated: bool) -> Result<V
 /// Whether the records are too large for [`ValidatedRecords::at_once`].
 pub(super) fn may_be_slow_to_validate(size: usize, first: &BatchHeader) -> bool {
     let is_compressed = first.attributes.compression() != Ok(Compression::None);
-    size > if is_compressed { FAST_VALIDATION_COMPRESSED_BYTES } else { FAST_VALIDATION_BYTES }
+    let limit =
+        if is_compressed { FAST_VALIDATION_COMPRESSED_BYTES } else { FAST_VALIDATION_BYTES };
+    size > limit
 }
 
 /// Records that have passed all checks that do not depend on the log.
@@ -111,6 +113,7 @@ impl ValidatedRecords {
                 batches.len()
             ));
         }
+
         let mut all = RecordsInfo {
             min_timestamp: None,
             max_timestamp: NO_TIMESTAMP,
@@ -122,10 +125,12 @@ impl ValidatedRecords {
             if info.max_timestamp != batch.header().max_timestamp {
                 *batch = batch.with_max_timestamp(info.max_timestamp);
             }
+
             all.min_timestamp = all.min_timestamp.into_iter().chain(info.min_timestamp).min();
             all.max_timestamp = all.max_timestamp.max(info.max_timestamp);
             all.first_without_key = all.first_without_key.or(info.first_without_key);
         }
+
         Ok(Self { batches, origin, check: None, info: all })
     }
 
@@ -147,9 +152,11 @@ impl ValidatedRecords {
     pub fn recompress(mut self, config: &LogConfig, now_ms: i64) -> Result<Self> {
         let Some(codec) = config.compression_type else { return Ok(self) };
         self.check_config(config, now_ms)?;
+
         for batch in &mut self.batches {
             *batch = read_inflated(|limit| batch.with_compression(codec, limit))?;
         }
+
         // The append checks this too, but a batch that has become huge must not wait in memory for
         // the log's lock.
         self.check_config(config, now_ms)?;
@@ -172,6 +179,7 @@ impl ValidatedRecords {
         let limit = batch.len() / MIN_RECORD_BYTES;
         let records =
             RecordBatch::parse(&mut batch).ok()?.records(CONCURRENT_INFLATED_BYTES).ok()?;
+
         let mut refused = Vec::new();
         for (record, index) in records.zip(0..) {
             let record = record.ok()?;
@@ -180,6 +188,7 @@ impl ValidatedRecords {
                 max_timestamp: record.timestamp,
                 first_without_key: record.key.is_none().then_some(index),
             };
+
             if validate_keys_and_timestamps(&info, config, now_ms).is_err() {
                 if refused.len() == limit {
                     return None;
@@ -187,6 +196,7 @@ impl ValidatedRecords {
                 refused.push(index);
             }
         }
+
         Some(refused)
     }
 
@@ -196,6 +206,7 @@ impl ValidatedRecords {
         if self.batches.iter().all(RecordBatch::is_control) {
             return Ok(());
         }
+
         let to_size = |setting| usize::try_from(setting).unwrap_or(0);
         let limit = to_size(config.max_message_bytes);
         let segment_bytes = to_size(config.segment_bytes);
@@ -203,6 +214,7 @@ impl ValidatedRecords {
         if let Some(size) = sizes.clone().find(|size| *size > limit) {
             return Err(StorageError::MessageTooLarge { size, limit });
         }
+
         validate_keys_and_timestamps(&self.info, config, now_ms)?;
         let size = sizes.sum();
         if size > segment_bytes {
@@ -226,6 +238,7 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
             "the last offset delta is {delta}, but the batch has {count} records"
         ));
     }
+
     if origin == AppendOrigin::Client {
         if header.attributes.is_control() {
             return invalid("clients must not write control records");
@@ -267,7 +280,10 @@ fn validate_keys_and_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: 
     if config.message_timestamp_type == TimestampType::CreateTime {
         validate_timestamps(info, config, now_ms)?;
     }
-    if let Some(index) = info.first_without_key.filter(|_| config.cleanup_policy.compact) {
+
+    if config.cleanup_policy.compact
+        && let Some(index) = info.first_without_key
+    {
         return invalid(format!(
             "record {index} has no key: records of a compacted topic need one"
         ));
@@ -279,6 +295,7 @@ fn validate_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> R
     let before = config.message_timestamp_before_max_ms;
     let after = config.message_timestamp_after_max_ms;
     let Some(oldest) = info.min_timestamp else { return Ok(()) };
+
     let (timestamp, allowed) = if now_ms.saturating_sub(oldest) > before {
         (oldest, format!("message.timestamp.before.max.ms={before}"))
     } else if info.max_timestamp.saturating_sub(now_ms) > after {
@@ -286,6 +303,7 @@ fn validate_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> R
     } else {
         return Ok(());
     };
+
     Err(StorageError::InvalidTimestamp { timestamp, now_ms, allowed })
 }
 

@@ -51,12 +51,14 @@ impl LogManager {
     ) -> BTreeMap<TopicPartition, Result<Arc<LogHandle>>> {
         // Keep the lock until the end, so that two callers do not create the same log.
         let mut topic_ids = self.topic_ids.lock();
+
         let is_new = |name: &TopicPartition| self.get(name).is_none() && check_name(name).is_ok();
         let new = wanted.iter().filter(|(name, _)| is_new(name));
         let new: Vec<_> =
             new.filter_map(|(name, new)| Some((name.clone(), new.topic_id?))).collect();
         let prepared =
             self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new));
+
         let open = |(name, new): (TopicPartition, NewLog)| {
             let opened = prepared.clone().and_then(|()| self.get_or_open(&name, new, now_ms));
             Ok((name, opened))
@@ -66,6 +68,7 @@ impl LogManager {
             .into_iter()
             .flatten()
             .collect();
+
         let mut logs = self.logs.write();
         for handle in opened.values().flatten() {
             logs.insert(handle.topic_partition().clone(), Arc::clone(handle));
@@ -81,6 +84,7 @@ impl LogManager {
     ) -> Result<Arc<LogHandle>> {
         check_name(name)?;
         let NewLog { topic_id, config } = new;
+
         let handle = match self.get(name) {
             Some(handle) => handle,
             None => {
@@ -91,6 +95,7 @@ impl LogManager {
                 LogHandle::new(log, Arc::clone(&self.dir_lock))
             }
         };
+
         if let Some(topic_id) = topic_id {
             handle.log().lock().assign_topic_id(topic_id)?;
         }
@@ -137,9 +142,11 @@ impl LogManager {
         if removed.is_empty() {
             return Vec::new();
         }
+
         self.deleted_logs
             .lock()
             .extend(removed.iter().map(|handle| handle.topic_partition().clone()));
+
         let mut failures = Vec::new();
         let mut dirs = Vec::new();
         for handle in removed {
@@ -150,12 +157,14 @@ impl LogManager {
                 Err(error) => failures.push((name.clone(), error)),
             }
         }
+
         // After this sync, a crash leaves only directories that the next start deletes. Before it,
         // all logs are complete.
         if let Err(error) = self.fs.sync_dir(&self.dir).at(&self.dir) {
             failures.extend(dirs.into_iter().map(|(name, _)| (name, error.clone())));
             return failures;
         }
+
         for (name, dir) in dirs {
             if let Err(error) = self.fs.remove_dir_all(&dir).at(&dir) {
                 failures.push((name, error));
@@ -172,6 +181,7 @@ impl LogManager {
     pub fn rename_stray_log(&self, topic_partition: &TopicPartition) -> Result<Option<PathBuf>> {
         let Some(handle) = self.logs.write().remove(topic_partition) else { return Ok(None) };
         self.deleted_logs.lock().insert(topic_partition.clone());
+
         let _files = handle.change_files();
         let renamed = handle.log().lock().rename_to_stray()?;
         self.fs.sync_dir(&self.dir).at(&self.dir)?;

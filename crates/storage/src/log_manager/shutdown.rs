@@ -14,7 +14,11 @@ use crate::log::PendingClose;
 /// thread. The disk can combine these syncs.
 const SYNC_THREADS: usize = 16;
 
-type ClosingLog = (Arc<LogHandle>, PendingClose);
+/// A log between the first and the last step of its close.
+struct ClosingLog {
+    handle: Arc<LogHandle>,
+    pending: PendingClose,
+}
 
 /// The first error of a shutdown. The other logs are still closed.
 struct FirstError(Mutex<Result<()>>);
@@ -53,30 +57,35 @@ impl LogManager {
     pub fn shutdown_in_epoch(&self, broker_epoch: Option<i64>) -> Result<()> {
         // Hold this lock so that no directory is renamed between the steps.
         let _deletion_lock = self.deletion_lock.lock();
+
         // Sync the directory once for all logs.
         let failed = FirstError(Mutex::new(self.fs.sync_dir(&self.dir).at(&self.dir)));
         let threads = self.options.recovery_threads;
         let logs = self.logs();
         let are_many = logs.len() >= self.options.volume_sync_logs;
+
         let begun = failed.each(logs, threads, |handle| {
             // Wait for a compaction that replaces segments: it changes the size of the log.
             let _files = handle.change_files();
             let mut log = handle.log().lock();
             let pending = log.begin_close_in_synced_dir(are_many)?;
-            Ok((
-                (handle.topic_partition().clone(), log.to_closed()),
-                pending.map(|pending| (Arc::clone(&handle), pending)),
-            ))
+            let content = (handle.topic_partition().clone(), log.to_closed());
+            let closing =
+                pending.map(|pending| ClosingLog { handle: Arc::clone(&handle), pending });
+            Ok((content, closing))
         });
         let (sizes, closing): (Vec<_>, Vec<_>) = begun.into_iter().unzip();
+
+        // The new files must be durable before they get their names, and the names need a sync of
+        // their own.
         let closing = self.sync_all(
             closing.into_iter().flatten().collect(),
             PendingClose::sync_files,
             &failed,
         );
-        let closing = failed.each(closing, threads, |log| log.1.rename_files().map(|()| log));
+        let closing = failed.each(closing, threads, |log| log.pending.rename_files().map(|()| log));
         let closing = self.sync_all(closing, PendingClose::sync_dirs, &failed);
-        failed.each(closing, threads, |(handle, pending)| {
+        failed.each(closing, threads, |ClosingLog { handle, pending }| {
             handle.log().lock().complete_close(&pending)
         });
         failed.0.into_inner()?;
@@ -98,13 +107,13 @@ impl LogManager {
             match self.dir_lock.sync_volume() {
                 Ok(()) => return logs,
                 Err(error) => {
-                    tracing::debug!(%error, "cannot sync the volume: each log syncs its files")
+                    tracing::debug!(%error, "cannot sync the volume: each log syncs its files");
                 }
             }
         }
-        let threads = self.options.recovery_threads;
-        failed.each(logs, if threads > 1 { threads.max(SYNC_THREADS) } else { 1 }, |log| {
-            sync(&log.1).map(|()| log)
-        })
+
+        let recovery_threads = self.options.recovery_threads;
+        let threads = if recovery_threads > 1 { recovery_threads.max(SYNC_THREADS) } else { 1 };
+        failed.each(logs, threads, |log| sync(&log.pending).map(|()| log))
     }
 }

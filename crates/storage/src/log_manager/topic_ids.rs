@@ -43,6 +43,7 @@ impl TopicIdJournal {
             }
             bytes::Bytes::new()
         });
+
         let text = String::from_utf8_lossy(&content);
         Self {
             fs,
@@ -62,16 +63,20 @@ impl TopicIdJournal {
         if new.is_empty() {
             return Ok(());
         }
+
         let is_new = !self.fs.exists(&self.path);
         let file = self.fs.open(&self.path, OpenMode::Create).at(&self.path)?;
+
         // Start a new line, because an earlier failed write may have left half a line.
         let text = format!("\n{}", lines(new));
         let written =
             file.len().and_then(|end| file.write_all_at(&mut [IoSlice::new(text.as_bytes())], end));
         written.and_then(|()| file.sync_all()).at(&self.path)?;
-        if let Some(dir) = self.path.parent().filter(|_| is_new) {
+
+        if is_new && let Some(dir) = self.path.parent() {
             self.fs.sync_dir(dir).at(dir)?;
         }
+
         self.ids.extend(new.iter().cloned());
         self.lines += new.len() + 1;
         Ok(())
@@ -83,6 +88,7 @@ impl TopicIdJournal {
         if self.lines <= 2 * self.ids.len() + MAX_STALE_LINES {
             return;
         }
+
         let kept: Vec<_> = self.ids.iter().map(|(name, id)| (name.clone(), *id)).collect();
         match write_file_atomically(&*self.fs, &self.path, lines(&kept).as_bytes()) {
             Ok(()) => self.lines = kept.len(),

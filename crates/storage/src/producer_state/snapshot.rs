@@ -55,6 +55,7 @@ pub(crate) fn read_snapshot(fs: &dyn FileSystem, path: &Path) -> Result<Producer
 fn encode(state: &ProducerStateManager) -> Vec<u8> {
     let mut entries = Vec::with_capacity(4 + state.producers.len() * ENTRY_BYTES);
     entries.put_i32(i32::try_from(state.producers.len()).unwrap_or(i32::MAX));
+
     for (id, entry) in state.producers() {
         let none = BatchMetadata {
             last_sequence: NO_SEQUENCE,
@@ -63,6 +64,7 @@ fn encode(state: &ProducerStateManager) -> Vec<u8> {
             timestamp: -1,
         };
         let last = entry.batches.back().copied().unwrap_or(none);
+
         entries.put_i64(id);
         entries.put_i16(entry.producer_epoch);
         entries.put_i32(last.last_sequence);
@@ -72,6 +74,7 @@ fn encode(state: &ProducerStateManager) -> Vec<u8> {
         entries.put_i32(entry.coordinator_epoch);
         entries.put_i64(entry.current_txn_first_offset.unwrap_or(-1));
     }
+
     let mut file = Vec::with_capacity(PREFIX_BYTES + entries.len());
     file.put_i16(VERSION);
     file.put_u32(crc32c::crc32c(&entries));
@@ -85,16 +88,19 @@ fn decode(mut bytes: &[u8]) -> Result<ProducerStateManager, String> {
     if version != VERSION {
         return Err(format!("unsupported version {version}: expected {VERSION}"));
     }
+
     let expected = bytes.try_get_u32().map_err(short)?;
     let found = crc32c::crc32c(bytes);
     if expected != found {
         return Err(format!("wrong CRC {found:#010x}: expected {expected:#010x}"));
     }
+
     let count = usize::try_from(bytes.try_get_i32().map_err(short)?)
         .map_err(|_| "negative number of producers".to_owned())?;
     if count.checked_mul(ENTRY_BYTES) != Some(bytes.len()) {
         return Err(format!("{count} producers do not match the size of {} bytes", bytes.len()));
     }
+
     let mut state = ProducerStateManager::default();
     for _ in 0..count {
         let (id, entry) = decode_entry(&mut bytes).map_err(short)?;
@@ -113,6 +119,7 @@ fn decode_entry(bytes: &mut &[u8]) -> Result<(i64, ProducerStateEntry), bytes::T
     entry.last_timestamp = timestamp;
     entry.coordinator_epoch = bytes.try_get_i32()?;
     entry.current_txn_first_offset = Some(bytes.try_get_i64()?).filter(|offset| *offset >= 0);
+
     if last_sequence != NO_SEQUENCE {
         entry.batches.push_back(BatchMetadata {
             last_sequence,

@@ -41,7 +41,10 @@ pub(crate) fn segment_file(dir: &Path, base_offset: i64, suffix: &str) -> PathBu
 pub(crate) fn parse_segment_file(name: &str) -> Option<(i64, &str)> {
     let (digits, suffix) = name.split_once('.')?;
     let is_offset = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
-    is_offset.then(|| digits.parse().ok()).flatten().map(|offset| (offset, suffix))
+    if !is_offset {
+        return None;
+    }
+    Some((digits.parse().ok()?, suffix))
 }
 
 /// A segment. One thread appends, the one that has the `Log`. Any number of threads can read at the
@@ -98,6 +101,7 @@ impl LogSegment {
         let path = named(LOG_SUFFIX);
         let file = fs.open(&path, OpenMode::Create).at(&path)?;
         let size = file.len().at(&path)?;
+
         Ok(Self {
             base_offset,
             file,
@@ -171,10 +175,14 @@ impl LogSegment {
     ) -> bool {
         let size = self.size();
         let progress = *self.progress.lock();
+
+        // As in Kafka, the age of a segment is measured with the timestamps of its records, and
+        // with the clock only if they have none.
         let waited = match progress.first_timestamp {
             Some(first) if last.max_timestamp >= 0 => last.max_timestamp.saturating_sub(first),
             _ => now_ms.saturating_sub(progress.created_ms),
         };
+
         let full = size.saturating_add(len as u64) > roll.segment_bytes
             || waited > roll.segment_ms
             || self.offset_index.len() >= roll.max_index_entries
@@ -205,6 +213,8 @@ impl LogSegment {
             if is_out_of_descriptors(&error) {
                 return Err(error).at(&self.path);
             }
+
+            // Remove the part that was written, so that the file ends with a complete batch.
             if let Err(truncate) = self.file.truncate(position) {
                 let reason =
                     format!("a write failed ({error}) and could not be undone ({truncate})");
@@ -212,6 +222,7 @@ impl LogSegment {
             }
             return Err(error).at(&self.path);
         }
+
         let mut end = position;
         for header in headers {
             self.update_indexes(
@@ -221,6 +232,7 @@ impl LogSegment {
             end += header.size_in_bytes() as u64;
             self.next_offset.store(header.next_offset(), Ordering::Release);
         }
+
         self.size.store(end, Ordering::Release);
         Ok(())
     }
@@ -230,6 +242,7 @@ impl LogSegment {
     fn update_indexes(&self, batch: &ScannedBatch, index_interval_bytes: u64) {
         let header = &batch.header;
         let mut progress = self.progress.lock();
+
         if has_timestamp(header) && header.max_timestamp > progress.max_timestamp {
             progress.max_timestamp = header.max_timestamp;
             progress.offset_of_max_timestamp = header.last_offset();
@@ -237,6 +250,7 @@ impl LogSegment {
         if progress.first_timestamp.is_none() && header.max_timestamp >= 0 {
             progress.first_timestamp = Some(header.max_timestamp);
         }
+
         if progress.bytes_since_index_entry > index_interval_bytes {
             if let (Some(relative_offset), Ok(position)) =
                 (self.relative(header.last_offset()), i32::try_from(batch.position))
@@ -248,17 +262,21 @@ impl LogSegment {
             warn_about_index(self.append_time_index(&progress));
             progress.bytes_since_index_entry = 0;
         }
+
         progress.bytes_since_index_entry += header.size_in_bytes() as u64;
     }
 
     fn append_time_index(&self, progress: &SegmentProgress) -> Result<()> {
         let last = self.time_index.last()?.map_or(NO_TIMESTAMP, |entry| entry.timestamp);
-        match self.relative(progress.offset_of_max_timestamp) {
-            Some(relative_offset) if progress.max_timestamp > last => self
-                .time_index
-                .append(TimestampEntry { timestamp: progress.max_timestamp, relative_offset }),
-            _ => Ok(()),
+        let Some(relative_offset) = self.relative(progress.offset_of_max_timestamp) else {
+            return Ok(());
+        };
+        if progress.max_timestamp <= last {
+            return Ok(());
         }
+
+        self.time_index
+            .append(TimestampEntry { timestamp: progress.max_timestamp, relative_offset })
     }
 
     /// Reads complete batches, starting with the one that contains `start_offset` or the first one
@@ -276,6 +294,7 @@ impl LogSegment {
         if first.header.base_offset >= end_offset {
             return Ok(None);
         }
+
         let first_size = first.header.size_in_bytes();
         let wanted = if first_size <= max_bytes {
             max_bytes
@@ -286,12 +305,15 @@ impl LogSegment {
         };
         let len = wanted.min(to_usize(size - first.position));
         let bytes = read_exact_len(&*self.file, first.position, len).at(&self.path)?;
-        let (kept, next_offset) = whole_batches(&bytes, end_offset);
+
+        let WholeBatches { size: kept, next_offset } = whole_batches(&bytes, end_offset);
+
         // A slice keeps the whole buffer in memory, which may contain much of a large batch after a
         // small one. So copy small results.
         let is_small = kept < len - len / 4;
         let records =
             if is_small { Bytes::copy_from_slice(&bytes[..kept]) } else { bytes.slice(..kept) };
+
         Ok(Some(SegmentData {
             records,
             first_size,
@@ -337,6 +359,7 @@ impl LogSegment {
             self.base_offset.saturating_add(i64::from(entry.relative_offset))
         });
         let position = self.lookup(indexed.max(start_offset))?;
+
         let mut scanner = BatchScanner::new(&*self.file, &self.path, position, self.size());
         while let Some(batch) = scanner.next()? {
             let reaches_timestamp =
@@ -360,16 +383,14 @@ impl LogSegment {
         let size = self.size();
         let wanted = size.saturating_sub(bytes);
         let mut position = 0;
+
         // Positions increase with the offsets, so search the index entries by position.
         let mut low = 0;
         let mut high = self.offset_index.len();
         while low < high {
             let middle = low + (high - low) / 2;
-            match self
-                .offset_index
-                .get(middle)?
-                .and_then(|entry| u64::try_from(entry.position).ok())
-            {
+            let entry = self.offset_index.get(middle)?;
+            match entry.and_then(|entry| u64::try_from(entry.position).ok()) {
                 Some(at) if at <= wanted => {
                     position = at;
                     low = middle + 1;
@@ -377,12 +398,14 @@ impl LogSegment {
                 _ => high = middle,
             }
         }
+
         Ok(BatchScanner::new(&*self.file, &self.path, position, size))
     }
 
     /// Removes the batch that contains `offset` and all batches after it.
     pub(crate) fn truncate_to(&self, offset: i64) -> Result<()> {
         let Some(batch) = self.find_batch(offset, self.size())? else { return Ok(()) };
+
         let base = batch.header.base_offset;
         self.size.store(batch.position, Ordering::Release);
         self.offset_index.truncate_to(base.saturating_sub(self.base_offset))?;
@@ -476,9 +499,15 @@ impl SegmentProgress {
     }
 }
 
-/// The size of all complete batches in `bytes` that start before `end_offset`, and the offset after
-/// the last one.
-fn whole_batches(bytes: &Bytes, end_offset: i64) -> (usize, Option<i64>) {
+/// The complete batches at the start of a buffer.
+struct WholeBatches {
+    size: usize,
+    /// The offset after the last batch, if there is one.
+    next_offset: Option<i64>,
+}
+
+/// Finds the complete batches in `bytes` that start before `end_offset`.
+fn whole_batches(bytes: &Bytes, end_offset: i64) -> WholeBatches {
     let mut kept = 0;
     let mut next_offset = None;
     while let Some(rest) = bytes.get(kept..).filter(|rest| rest.len() >= BATCH_HEADER_LEN) {
@@ -489,7 +518,8 @@ fn whole_batches(bytes: &Bytes, end_offset: i64) -> (usize, Option<i64>) {
         kept += header.size_in_bytes();
         next_offset = Some(header.next_offset());
     }
-    (kept, next_offset)
+
+    WholeBatches { size: kept, next_offset }
 }
 
 fn warn_about_index(result: Result<()>) {

@@ -20,6 +20,7 @@ impl LogSegment {
         let limit = i64::from(i32::MAX) + 1;
         self.offset_index.sanity_check(limit, all)?;
         self.time_index.sanity_check(limit, all)?;
+
         let beyond =
             |position: i32| u64::try_from(position).is_ok_and(|position| position >= self.size());
         match self.offset_index.last()? {
@@ -45,17 +46,22 @@ impl LogSegment {
             progress.offset_of_max_timestamp =
                 self.base_offset.saturating_add(i64::from(last.relative_offset));
         }
+
         let size = self.size();
         let start = self
             .offset_index
             .last()?
             .and_then(|last| u64::try_from(last.position).ok())
             .unwrap_or(0);
+
+        // The scan below starts at the last index entry, so the first batch needs a read of its
+        // own.
         if start > 0 {
             let mut first = BatchScanner::new(&*self.file, &self.path, 0, size).with_window(0);
             progress.first_timestamp =
                 first.next()?.and_then(|batch| first_timestamp_of(&batch.header));
         }
+
         let mut scanner = BatchScanner::new(&*self.file, &self.path, start, size);
         let mut next_offset = self.base_offset;
         let mut last_position = start;
@@ -64,6 +70,7 @@ impl LogSegment {
                 progress.first_timestamp = first_timestamp_of(&batch.header);
             }
             last_position = batch.position;
+
             if batch.header.base_offset < next_offset || !self.can_hold(batch.header.last_offset())
             {
                 return Err(StorageError::corrupt(
@@ -71,6 +78,7 @@ impl LogSegment {
                     "offsets decrease after the last index entry",
                 ));
             }
+
             if has_timestamp(&batch.header) && batch.header.max_timestamp > progress.max_timestamp {
                 progress.max_timestamp = batch.header.max_timestamp;
                 progress.offset_of_max_timestamp = batch.header.last_offset();
@@ -78,6 +86,7 @@ impl LogSegment {
             progress.bytes_since_index_entry += batch.header.size_in_bytes() as u64;
             next_offset = batch.header.next_offset();
         }
+
         self.next_offset.store(next_offset, Ordering::Release);
         *self.progress.lock() = progress;
         Ok(last_position)
@@ -88,9 +97,11 @@ impl LogSegment {
     pub(crate) fn load_indexed(&self, index_interval_bytes: u64) -> Result<()> {
         let last_position = self.load()?;
         let lacks_offsets = self.offset_index.len() == 0 && last_position > index_interval_bytes;
+
         let progress = *self.progress.lock();
         let has_times = progress.first_timestamp.is_some() && progress.max_timestamp >= 0;
         let lacks_times = self.time_index.len() == 0 && self.offset_index.len() > 0 && has_times;
+
         if lacks_offsets || lacks_times {
             return Err(StorageError::corrupt(&self.path, "an index has no entries"));
         }
@@ -121,15 +132,23 @@ impl LogSegment {
                 Ok(None) => break,
                 Err(error @ StorageError::Io { .. }) => return Err(error),
                 Err(error) => {
-                    tracing::warn!(path = %self.path.display(), valid, len, %error, "truncating the segment after the last valid batch");
+                    tracing::warn!(
+                        path = %self.path.display(),
+                        valid,
+                        len,
+                        %error,
+                        "truncating the segment after the last valid batch"
+                    );
                     break;
                 }
             };
+
             on_batch(&batch)?;
             self.update_indexes(&scanned, index_interval_bytes);
             valid = scanned.end();
             next_offset = batch.header().next_offset();
         }
+
         self.next_offset.store(next_offset, Ordering::Release);
         self.size.store(valid, Ordering::Release);
         Ok(len - valid)
@@ -153,8 +172,10 @@ impl LogSegment {
     /// synced. Only a rewritten page is synced again.
     pub(crate) fn rewrite(&self, offset: i64) -> Result<()> {
         const CHUNK_BYTES: u64 = 1024 * 1024;
+
         let size = self.size();
         let mut position = self.find_batch(offset, size)?.map_or(size, |batch| batch.position);
+
         while position < size {
             let len = to_usize(CHUNK_BYTES.min(size - position));
             let chunk = read_exact_len(&*self.file, position, len).at(&self.path)?;
@@ -164,6 +185,7 @@ impl LogSegment {
                     "the file was truncated during the recovery",
                 ));
             }
+
             self.file.write_all_at(&mut [IoSlice::new(&chunk)], position).at(&self.path)?;
             position += chunk.len() as u64;
         }
@@ -184,6 +206,7 @@ impl LogSegment {
             );
             return Err(StorageError::corrupt(&self.path, reason));
         }
+
         let batch = scanner.read(&scanned)?;
         batch.check_crc()?;
         Ok(Some((scanned, batch)))
@@ -245,15 +268,18 @@ impl<'a> BatchScanner<'a> {
         if self.position >= self.end {
             return Ok(None);
         }
+
         let position = self.position;
         let len = (self.end - position).min(BATCH_HEADER_LEN as u64);
         let header = BatchHeader::parse(&self.bytes(position, len)?)?;
+
         let available = self.end - position;
         let size = header.size_in_bytes();
         if size as u64 > available {
             let available = usize::try_from(available).unwrap_or(usize::MAX);
             return Err(RecordsError::Truncated { needed: size, available }.into());
         }
+
         self.position += size as u64;
         Ok(Some(ScannedBatch { position, header }))
     }
@@ -268,9 +294,11 @@ impl<'a> BatchScanner<'a> {
         if let Some(bytes) = self.in_window(position, len) {
             return Ok(bytes);
         }
+
         let wanted = len.max(self.window_bytes).min(self.end.saturating_sub(position));
         self.window = read_exact_len(self.file, position, to_usize(wanted)).at(self.path)?;
         self.window_start = position;
+
         self.in_window(position, len).ok_or_else(|| {
             StorageError::corrupt(
                 self.path,
@@ -300,6 +328,7 @@ pub(crate) fn end_of_batches(fs: &dyn FileSystem, path: &Path, base_offset: i64)
     let file = fs.open(path, OpenMode::Read).at(path)?;
     let mut scanner = BatchScanner::new(&*file, path, 0, file.len().at(path)?);
     let mut end = base_offset;
+
     loop {
         match scanner.next() {
             Ok(Some(batch)) => end = batch.header.next_offset(),

@@ -61,12 +61,17 @@ pub(crate) fn try_allocate(_file: &File, _len: u64) -> io::Result<bool> {
 pub(crate) fn sync_volume(file: &File) -> io::Result<()> {
     /// The magic numbers of ext4, XFS and Btrfs.
     const LOCAL: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+
     let release = fs::read_to_string("/proc/sys/kernel/osrelease")?;
     let version: Vec<u32> =
         release.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
+
     // The field is signed on some processors.
     let magic = i128::from(rustix::fs::fstatfs(file)?.f_type) & 0xffff_ffff;
-    if version[..] < [5, 8][..] || !LOCAL.map(i128::from).contains(&magic) {
+
+    let reports_errors = version[..] >= [5, 8][..];
+    let is_local = LOCAL.map(i128::from).contains(&magic);
+    if !reports_errors || !is_local {
         return Err(io::ErrorKind::Unsupported.into());
     }
     Ok(rustix::fs::syncfs(file)?)
