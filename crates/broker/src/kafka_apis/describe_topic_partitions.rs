@@ -1,7 +1,7 @@
 //! DescribeTopicPartitions (key 75), version 0 (KIP-966).
 //!
 //! Returns topics in the order of their names, up to a limit of partitions, with a cursor for the
-//! rest. There are no eligible leader replicas.
+//! rest.
 
 use std::collections::BTreeSet;
 
