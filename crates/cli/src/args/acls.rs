@@ -95,18 +95,21 @@ pub(crate) struct AclResources {
 
 impl AclResources {
     pub(crate) fn patterns(&self, is_prefixed: bool) -> Vec<ResourcePattern> {
-        let ids = self
-            .transactional_id
-            .iter()
-            .map(|id| ResourcePattern::new(ResourceType::TransactionalId, id));
-        let named = self
-            .topic
-            .iter()
-            .map(ResourcePattern::topic)
-            .chain(self.group.iter().map(ResourcePattern::group));
-        let named =
-            named.chain(ids).map(|pattern| if is_prefixed { pattern.prefixed() } else { pattern });
-        named.chain(self.cluster.then(ResourcePattern::cluster)).collect()
+        let mut patterns: Vec<_> = self.topic.iter().map(ResourcePattern::topic).collect();
+        patterns.extend(self.group.iter().map(ResourcePattern::group));
+        for id in &self.transactional_id {
+            patterns.push(ResourcePattern::new(ResourceType::TransactionalId, id));
+        }
+
+        if is_prefixed {
+            patterns = patterns.into_iter().map(ResourcePattern::prefixed).collect();
+        }
+
+        // The cluster has a fixed name, so it is never a prefix.
+        if self.cluster {
+            patterns.push(ResourcePattern::cluster());
+        }
+        patterns
     }
 }
 

@@ -152,7 +152,10 @@ pub(crate) struct AlterTopicArgs {
 }
 
 #[derive(Debug, Args)]
-#[command(after_help = REASSIGN_EXAMPLES, group = clap::ArgGroup::new("goal").args(["brokers", "cancel"]))]
+#[command(
+    after_help = REASSIGN_EXAMPLES,
+    group = clap::ArgGroup::new("goal").args(["brokers", "cancel"])
+)]
 pub(crate) struct ReassignArgs {
     /// A topic, or some of its partitions. May be repeated
     #[arg(short, long, value_name = "TOPIC[:N,…]", requires = "goal")]
@@ -162,7 +165,13 @@ pub(crate) struct ReassignArgs {
     #[arg(long, value_name = "ID,…", value_delimiter = ',', requires = "topic")]
     pub(crate) brokers: Vec<i32>,
     /// Change the number of replicas
-    #[arg(short, long, value_name = "N", requires = "brokers", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(
+        short,
+        long,
+        value_name = "N",
+        requires = "brokers",
+        value_parser = clap::value_parser!(u16).range(1..)
+    )]
     pub(crate) replication_factor: Option<u16>,
     /// The replicas of each partition, in the JSON format of kafka-reassign-partitions
     #[arg(long, conflicts_with_all = ["topic", "cancel"])]
@@ -172,7 +181,12 @@ pub(crate) struct ReassignArgs {
     pub(crate) cancel: bool,
     /// Limit the replication traffic of each broker to this many bytes per second, until the
     /// partitions have moved
-    #[arg(long, value_name = "BYTES", conflicts_with = "cancel", value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(
+        long,
+        value_name = "BYTES",
+        conflicts_with = "cancel",
+        value_parser = clap::value_parser!(i64).range(1..)
+    )]
     pub(crate) throttle: Option<i64>,
     /// At the end, remove the throttles that earlier commands left behind
     #[arg(long)]
@@ -295,7 +309,9 @@ pub(crate) struct ProducersArgs {
 }
 
 fn feature_level(text: &str) -> Result<(String, i16), &'static str> {
-    let parsed =
-        text.split_once('=').and_then(|(name, level)| Some((name.to_owned(), level.parse().ok()?)));
-    parsed.ok_or("expected a feature and a number, such as group.version=1")
+    const EXPECTED: &str = "expected a feature and a number, such as group.version=1";
+
+    let (name, level) = text.split_once('=').ok_or(EXPECTED)?;
+    let level = level.parse().map_err(|_| EXPECTED)?;
+    Ok((name.to_owned(), level))
 }

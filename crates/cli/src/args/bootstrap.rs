@@ -14,17 +14,20 @@ pub(super) fn with_default_port(list: &str) -> String {
     entries.collect::<Vec<_>>().join(",")
 }
 
+/// Returns the entry with the default port, or `None` if the entry should stay as it is.
 fn completed(entry: &str) -> Option<String> {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     let is_ipv6 =
         |text: &str| text.split('%').next().is_some_and(|text| text.parse::<Ipv6Addr>().is_ok());
+
     // A number is a port without its host. In `::1:9092`, the end may be a port or a part of the
     // address.
-    if is_number(entry)
-        || entry.rsplit_once(':').is_some_and(|(host, end)| is_ipv6(host) && is_number(end))
-    {
+    let may_end_with_port =
+        entry.rsplit_once(':').is_some_and(|(host, end)| is_ipv6(host) && is_number(end));
+    if is_number(entry) || may_end_with_port {
         return None;
     }
+
     let address = if is_ipv6(entry) {
         format!("[{entry}]:{DEFAULT_PORT}")
     } else {

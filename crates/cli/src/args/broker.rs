@@ -102,16 +102,27 @@ pub(crate) struct BrokerArgs {
     /// A broker setting with its Kafka name. May be repeated. A value can refer to a secret:
     /// ${env:NAME} or ${file:PATH}. With several brokers, each one uses the next ports of
     /// `listeners` and `advertised.listeners`
-    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
+    #[arg(
+        short = 'X',
+        long = "property",
+        value_name = "KEY=VALUE",
+        value_parser = SettingParser(setting)
+    )]
     pub(crate) properties: Vec<Property>,
 }
 
 impl BrokerArgs {
     /// The advertised host, if it differs from the listen address.
     pub(crate) fn advertised_host(&self, bind: SocketAddr) -> Option<String> {
-        let everywhere = bind.ip().is_unspecified().then(|| "localhost".to_owned());
-        let named = self.host.clone().filter(|host| host.parse::<std::net::IpAddr>().is_err());
-        self.advertise.clone().or(everywhere).or(named)
+        if self.advertise.is_some() {
+            return self.advertise.clone();
+        }
+        if bind.ip().is_unspecified() {
+            return Some("localhost".to_owned());
+        }
+
+        // A name is advertised as the user has written it, not as the address that it resolves to.
+        self.host.clone().filter(|host| host.parse::<std::net::IpAddr>().is_err())
     }
 }
 
@@ -124,22 +135,23 @@ fn host(text: &str) -> Result<String, String> {
 }
 
 fn address(text: &str) -> Result<SocketAddr, &'static str> {
-    let on_loopback = text.parse().map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-    on_loopback
-        .or_else(|_| text.parse())
-        .map_err(|_| "expected a port, or an address such as 0.0.0.0:9404")
+    if let Ok(port) = text.parse() {
+        return Ok(SocketAddr::from(([127, 0, 0, 1], port)));
+    }
+    text.parse().map_err(|_| "expected a port, or an address such as 0.0.0.0:9404")
 }
 
 fn fsync(text: &str) -> Result<FsyncPolicy, String> {
     let interval =
         |millis: &str| millis.parse().ok().filter(|millis| *millis > 0).map(Duration::from_millis);
-    match text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value))) {
-        ("every-batch", None) => Some(FsyncPolicy::EveryBatch),
-        ("os", None) => Some(FsyncPolicy::Os),
-        ("interval", value) => interval(value.unwrap_or("1000")).map(FsyncPolicy::Interval),
-        _ => None,
-    }
-    .ok_or_else(|| "expected every-batch, interval=MILLISECONDS or os".to_owned())
+
+    let policy = match text {
+        "every-batch" => Some(FsyncPolicy::EveryBatch),
+        "os" => Some(FsyncPolicy::Os),
+        "interval" => Some(FsyncPolicy::Interval(Duration::from_secs(1))),
+        _ => text.strip_prefix("interval=").and_then(interval).map(FsyncPolicy::Interval),
+    };
+    policy.ok_or_else(|| "expected every-batch, interval=MILLISECONDS or os".to_owned())
 }
 
 #[cfg(test)]

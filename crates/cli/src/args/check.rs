@@ -67,7 +67,12 @@ pub(crate) struct CheckCommand {
     #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) topic_configs: Vec<Property>,
     /// A broker setting with its Kafka name. May be repeated
-    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
+    #[arg(
+        short = 'X',
+        long = "property",
+        value_name = "KEY=VALUE",
+        value_parser = SettingParser(setting)
+    )]
     pub(crate) properties: Vec<Property>,
     #[command(flatten)]
     pub(crate) comparison: ComparisonArgs,

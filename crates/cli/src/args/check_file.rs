@@ -20,11 +20,12 @@ const COMMAND_KEY: &str = "command";
 
 impl GivenOption {
     fn new(option: &Arg, value: Option<OsString>) -> Self {
-        let text = value
-            .as_ref()
-            .filter(|_| value_name(option).contains('='))
-            .map(|value| value.to_string_lossy());
-        let entry = text.and_then(|text| Some(text.split_once('=')?.0.to_owned()));
+        let entry = match &value {
+            Some(pair) if takes_pairs(option) => {
+                pair.to_string_lossy().split_once('=').map(|(entry, _)| entry.to_owned())
+            }
+            _ => None,
+        };
         Self { name: option.get_long().unwrap_or_default().to_owned(), value, entry }
     }
 
@@ -46,15 +47,18 @@ impl GivenOption {
 
 /// Returns the options that the user has written, except for `--file`.
 pub(super) fn given_options(matches: &ArgMatches) -> Vec<GivenOption> {
-    let mut given = Vec::new();
-    for option in parser()
+    let parser = parser();
+    let options = parser
         .get_arguments()
-        .filter(|option| option.get_long().is_some_and(|name| name != "file"))
-    {
+        .filter(|option| option.get_long().is_some_and(|name| name != "file"));
+
+    let mut given = Vec::new();
+    for option in options {
         let id = option.get_id().as_str();
         if matches.value_source(id) != Some(ValueSource::CommandLine) {
             continue;
         }
+
         if option.get_action().takes_values() {
             let values = matches.get_raw(id).into_iter().flatten();
             given.extend(values.map(|value| GivenOption::new(option, Some(value.to_owned()))));
@@ -65,8 +69,8 @@ pub(super) fn given_options(matches: &ArgMatches) -> Vec<GivenOption> {
     given
 }
 
-/// Returns the checks that a command line asks for. One that has a program, and names neither a
-/// service nor a file, does not use the file.
+/// Returns the checks that a command line asks for. The file is not used if the command line has a
+/// program, and names neither a service nor a file.
 ///
 /// # Errors
 /// The file cannot be read, lacks the service, or has an invalid option.
@@ -74,12 +78,14 @@ pub(crate) fn read_services(line: CheckCommand) -> anyhow::Result<Vec<CheckComma
     if !line.args.command.is_empty() && line.service.is_none() && line.file.is_none() {
         return Ok(vec![line]);
     }
+
     let path = line.file.as_deref().unwrap_or(Path::new(DEFAULT_FILE));
     ensure!(
         line.file.is_some() || path.exists(),
         "no program to check: name it after `--`, as in `milena check --feed orders=orders.jsonl \
          -- python service.py`, or describe it in {DEFAULT_FILE}"
     );
+
     let text =
         std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let dir = path.parent().unwrap_or(Path::new(""));
@@ -98,11 +104,13 @@ fn parse_services(
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         anyhow!("line {}: {}", before.matches('\n').count() + 1, error.message())
     })?;
+
     let services = file.remove("check");
     if let Some(key) = file.keys().next() {
         bail!("unknown key `{key}`: {EXPECTED}");
     }
     let Some(Value::Table(services)) = services else { bail!("no service: {EXPECTED}") };
+
     let mut checks = Vec::new();
     for (name, service) in &services {
         let Value::Table(service) = service else {
@@ -114,6 +122,7 @@ fn parse_services(
             checks.push(CheckCommand { service: Some(name.clone()), ..check });
         }
     }
+
     let names = services.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
     match &line.service {
         _ if services.is_empty() => bail!("no service: {EXPECTED}"),
@@ -132,14 +141,18 @@ fn parse_service(service: &Table, dir: &Path, line: &CheckCommand) -> anyhow::Re
     for (key, value) in service.iter().filter(|(key, _)| *key != COMMAND_KEY) {
         given.extend(parse_option(key, value, dir)?);
     }
+
+    // The command line overrides the file.
     given.retain(|of_file| !line.given.iter().any(|option| option.overrides(of_file)));
     given.extend(line.given.iter().cloned());
+
     let matches = parser().try_get_matches_from(given.iter().map(GivenOption::to_word));
     let mut check = matches
         .and_then(|matches| CheckCommand::from_arg_matches(&matches))
         .map_err(|error| explain(&error))?;
     check.given = given;
     check.args.working_dir = (!dir.as_os_str().is_empty()).then(|| dir.to_owned());
+
     check.args.command = match service.get(COMMAND_KEY) {
         _ if !line.args.command.is_empty() => line.args.command.clone(),
         Some(Value::String(script)) if !script.trim().is_empty() => {
@@ -161,15 +174,9 @@ fn parse_option(key: &str, value: &Value, dir: &Path) -> anyhow::Result<Vec<Give
     let Some(option) =
         parser.get_arguments().find(|option| option.get_long() == Some(key) && key != "file")
     else {
-        let error = parser.try_get_matches_from([format!("--{key}")]).err();
-        let similar = error.as_ref().and_then(|error| error.get(ContextKind::SuggestedArg));
-        match similar.map(ToString::to_string) {
-            Some(name) => {
-                bail!("unknown key `{key}`: did you mean `{}`?", name.trim_start_matches('-'))
-            }
-            None => bail!("unknown key `{key}`: the keys are the options of `milena check --help`"),
-        }
+        return Err(unknown_key(parser, key));
     };
+
     let is_flag = !option.get_action().takes_values();
     let needs_value = !is_flag && option.get_num_args().is_none_or(|count| count.min_values() > 0);
     let texts = match value {
@@ -177,7 +184,7 @@ fn parse_option(key: &str, value: &Value, dir: &Path) -> anyhow::Result<Vec<Give
             return Ok(is_set.then(|| GivenOption::new(option, None)).into_iter().collect());
         }
         _ if is_flag => bail!("`{key}` must be true or false"),
-        Value::Table(table) if value_name(option).contains('=') => pairs(table, key)?,
+        Value::Table(table) if takes_pairs(option) => pairs(table, key)?,
         Value::Array(values) => {
             values.iter().map(|value| scalar(value, key)).collect::<Result<_, _>>()?
         }
@@ -186,6 +193,8 @@ fn parse_option(key: &str, value: &Value, dir: &Path) -> anyhow::Result<Vec<Give
         }
         _ => vec![scalar(value, key)?],
     };
+
+    // A path in the file is relative to the directory of the file.
     let with_dir = |text: String| match (value_name(option), text.split_once('=')) {
         ("FILE" | "DIR", _) => dir.join(text).into_os_string(),
         ("TOPIC=FILE", Some((topic, path))) => {
@@ -196,6 +205,19 @@ fn parse_option(key: &str, value: &Value, dir: &Path) -> anyhow::Result<Vec<Give
         _ => text.into(),
     };
     Ok(texts.into_iter().map(|text| GivenOption::new(option, Some(with_dir(text)))).collect())
+}
+
+/// Builds the error for a key that is no option, with the parser's suggestion if it has one.
+fn unknown_key(parser: Command, key: &str) -> anyhow::Error {
+    let error = parser.try_get_matches_from([format!("--{key}")]).err();
+    let similar = error.as_ref().and_then(|error| error.get(ContextKind::SuggestedArg));
+
+    match similar.map(ToString::to_string) {
+        Some(name) => {
+            anyhow!("unknown key `{key}`: did you mean `{}`?", name.trim_start_matches('-'))
+        }
+        None => anyhow!("unknown key `{key}`: the keys are the options of `milena check --help`"),
+    }
 }
 
 /// TOML reads the topic in `orders.eu = "a.jsonl"` as two tables, so nested names are joined again.
@@ -228,6 +250,11 @@ fn scalar(value: &Value, key: &str) -> anyhow::Result<String> {
     })
 }
 
+/// Whether the values of the option are pairs such as `TOPIC=FILE`.
+fn takes_pairs(option: &Arg) -> bool {
+    value_name(option).contains('=')
+}
+
 fn value_name(option: &Arg) -> &str {
     option.get_value_names().and_then(<[_]>::first).map_or("", clap::builder::Str::as_str)
 }
@@ -244,6 +271,7 @@ fn explain(error: &clap::Error) -> anyhow::Error {
     {
         return anyhow!("invalid value for '{option}': {reason}");
     }
+
     let text = error.to_string();
     let message = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
     anyhow!("{}", message.split_whitespace().collect::<Vec<_>>().join(" "))

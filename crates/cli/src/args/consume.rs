@@ -54,10 +54,21 @@ Format tokens, the same as in kcat:
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
     /// The topics
-    #[arg(value_name = "TOPIC", value_delimiter = ',', required_unless_present_any = ["topic", "pattern"])]
+    #[arg(
+        value_name = "TOPIC",
+        value_delimiter = ',',
+        required_unless_present_any = ["topic", "pattern"]
+    )]
     topics: Vec<String>,
     /// Same as TOPIC without -t
-    #[arg(short, long, value_name = "TOPIC", num_args = 1.., value_delimiter = ',', conflicts_with = "topics")]
+    #[arg(
+        short,
+        long,
+        value_name = "TOPIC",
+        num_args = 1..,
+        value_delimiter = ',',
+        conflicts_with = "topics"
+    )]
     topic: Vec<String>,
     /// Subscribe to all topics whose whole name matches this regular expression, including topics
     /// created later. Requires a group
@@ -68,7 +79,11 @@ pub(crate) struct ConsumeArgs {
     pub(crate) group: Option<String>,
     /// Join this share group: read the topics as a queue, and accept each printed record. A new
     /// share group starts at the end; -o beginning changes its share.auto.offset.reset
-    #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "pattern", "partitions", "until"])]
+    #[arg(
+        long,
+        value_name = "GROUP",
+        conflicts_with_all = ["group", "pattern", "partitions", "until"]
+    )]
     pub(crate) share_group: Option<String>,
     /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition
     /// (transaction markers count), or a time such as @-1h, @MILLISECONDS or @2026-03-01T08:00 (UTC
@@ -86,7 +101,13 @@ pub(crate) struct ConsumeArgs {
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     pub(crate) until: Option<StartAt>,
     /// Read only these partitions
-    #[arg(short, long = "partition", value_name = "N,…", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    #[arg(
+        short,
+        long = "partition",
+        value_name = "N,…",
+        value_delimiter = ',',
+        value_parser = clap::value_parser!(i32).range(0..)
+    )]
     pub(crate) partitions: Vec<i32>,
     /// Exit after this many records
     #[arg(short, long, alias = "max-messages", value_name = "N")]
@@ -155,9 +176,13 @@ fn start(text: &str) -> Result<StartAt, String> {
             .to_owned()
     };
     let number = |digits: &str| {
-        let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-        plain.then(|| digits.parse().ok()).flatten().ok_or_else(expected)
+        // `parse` alone would also accept a sign.
+        if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(expected());
+        }
+        digits.parse().map_err(|_| expected())
     };
+
     match text {
         "beginning" | "earliest" => Ok(StartAt::Beginning),
         "end" | "latest" => Ok(StartAt::End),

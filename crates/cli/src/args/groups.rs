@@ -152,13 +152,20 @@ impl GroupNames {
 
 impl ResetOptions {
     pub(crate) fn target(&self) -> ResetTarget {
-        let time = self
-            .to_datetime
-            .or(self.by_duration.map(|millis| Timestamp::now().as_millisecond() - millis));
-        let offset = self.to_offset.unwrap_or(if self.to_latest { i64::MAX } else { 0 });
-        time.map(ResetTarget::Timestamp)
-            .or(self.shift_by.map(ResetTarget::Shift))
-            .unwrap_or(ResetTarget::Offset(offset))
+        if let Some(time) = self.to_datetime {
+            return ResetTarget::Timestamp(time);
+        }
+        if let Some(age) = self.by_duration {
+            return ResetTarget::Timestamp(Timestamp::now().as_millisecond() - age);
+        }
+        if let Some(shift) = self.shift_by {
+            return ResetTarget::Shift(shift);
+        }
+
+        // An offset that is out of range becomes the start or the end of the log, so the extreme
+        // offsets stand for --to-earliest and --to-latest.
+        let extreme = if self.to_latest { i64::MAX } else { 0 };
+        ResetTarget::Offset(self.to_offset.unwrap_or(extreme))
     }
 }
 
@@ -166,14 +173,13 @@ impl FromStr for TopicSelector {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (topic, ids) =
-            text.split_once(':').map_or((text, None), |(topic, ids)| (topic, Some(ids)));
-        let partitions =
-            ids.map(|ids| ids.split(',').map(str::parse).collect::<Result<_, _>>()).transpose();
-        Ok(Self {
-            topic: topic.to_owned(),
-            partitions: partitions.map_err(|_| "expected TOPIC, or TOPIC:0,1")?,
-        })
+        let Some((topic, ids)) = text.split_once(':') else {
+            return Ok(Self { topic: text.to_owned(), partitions: None });
+        };
+
+        let partitions: Result<_, _> = ids.split(',').map(str::parse).collect();
+        let partitions = partitions.map_err(|_| "expected TOPIC, or TOPIC:0,1")?;
+        Ok(Self { topic: topic.to_owned(), partitions: Some(partitions) })
     }
 }
 

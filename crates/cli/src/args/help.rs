@@ -31,18 +31,21 @@ fn block(text: &str) -> String {
     if text.lines().all(|line| line.chars().count() <= WIDTH) {
         return text.to_owned();
     }
+
     let mut lines = Vec::new();
     for line in text.lines() {
         let Some(row) = line.strip_prefix(ROW_INDENT) else {
             lines.push(line.to_owned());
             continue;
         };
+
         let (example, explanation) = row.split_once("  ").unwrap_or((row, ""));
-        lines.extend((!example.is_empty()).then(|| with_continuations(example)));
-        lines.extend(
-            (!explanation.is_empty())
-                .then(|| format!("{EXPLANATION_INDENT}{}", explanation.trim())),
-        );
+        if !example.is_empty() {
+            lines.push(with_continuations(example));
+        }
+        if !explanation.is_empty() {
+            lines.push(format!("{EXPLANATION_INDENT}{}", explanation.trim()));
+        }
     }
     lines.join("\n")
 }
@@ -54,6 +57,7 @@ fn with_continuations(command: &str) -> String {
         is_quoted ^= c == '\'';
         c == ' ' && !is_quoted
     });
+
     let mut text = format!("{ROW_INDENT}{}", words.next().unwrap_or_default());
     for word in words {
         let used = text.lines().last().unwrap_or_default().chars().count();

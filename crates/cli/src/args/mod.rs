@@ -108,43 +108,58 @@ impl Cli {
         }
         cli.global.client_setting_keys = setting_keys(matches);
 
-        // A bootstrap list from the environment is ignored: it may be meant for other commands.
-        let is_said = matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
-        cli.global.is_bootstrap_explicit = is_said;
+        let is_bootstrap_explicit =
+            matches.value_source("bootstrap") == Some(ValueSource::CommandLine);
         let is_data_explicit = matches.value_source("data") == Some(ValueSource::CommandLine);
+        cli.global.is_bootstrap_explicit = is_bootstrap_explicit;
         cli.global.is_data_explicit = is_data_explicit;
-        if !is_said
-            && (is_data_explicit
-                || matches!(cli.command, Command::Incident(IncidentArgs { fault: None, .. })))
-        {
+
+        // If the command line chooses embedded brokers, a bootstrap list from the environment is
+        // ignored, because it may be meant for other commands.
+        let chooses_embedded_brokers = is_data_explicit
+            || matches!(cli.command, Command::Incident(IncidentArgs { fault: None, .. }));
+        if chooses_embedded_brokers && !is_bootstrap_explicit {
             cli.global.bootstrap = None;
         }
-        if is_said && cli.global.bootstrap().is_none() && !is_data_explicit {
+
+        cli.check_global_options()?;
+        Ok(cli)
+    }
+
+    /// Checks that `-b`, `--data` and `-F` make sense for the command.
+    fn check_global_options(&self) -> Result<(), clap::Error> {
+        let Global { is_bootstrap_explicit, is_data_explicit, .. } = self.global;
+        let has_bootstrap = self.global.bootstrap().is_some();
+
+        if is_bootstrap_explicit && !has_bootstrap && !is_data_explicit {
             let message = "-b is empty: specify the brokers, or the directory of the embedded \
                 broker with --data\n";
             return Err(Self::command().error(ErrorKind::InvalidValue, message));
         }
-        if is_data_explicit && matches!(cli.command, Command::Ui(UiArgs { brokers: Some(_), .. })) {
+
+        if is_data_explicit && matches!(self.command, Command::Ui(UiArgs { brokers: Some(_), .. }))
+        {
             let message = "`milena ui --brokers` starts brokers in memory: omit --data, or run \
                 `milena broker --brokers N` there\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
         if is_data_explicit
-            && matches!(cli.command, Command::Broker(BrokerArgs { memory: true, .. }))
+            && matches!(self.command, Command::Broker(BrokerArgs { memory: true, .. }))
         {
             let message = "`milena broker --memory` uses no directory: omit --data\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
-        if cli.global.config_file.is_some()
-            && matches!(
-                cli.command,
-                Command::Broker(_) | Command::Cluster(_) | Command::Check(_) | Command::Incident(_)
-            )
-        {
+
+        let ignores_client_settings = matches!(
+            self.command,
+            Command::Broker(_) | Command::Cluster(_) | Command::Check(_) | Command::Incident(_)
+        );
+        if ignores_client_settings && self.global.config_file.is_some() {
             let message = "this command does not use client settings: omit -F\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
-        let own = match cli.command {
+
+        let own_brokers = match self.command {
             Command::Broker(_) => "`milena broker` starts brokers on a data directory (--data)",
             Command::Cluster(_) => {
                 "`milena cluster` controls the cluster on a data directory (--data)"
@@ -153,13 +168,13 @@ impl Cli {
             Command::Ui(UiArgs { brokers: Some(_), .. }) => {
                 "`milena ui --brokers` starts brokers in memory"
             }
-            _ => return Ok(cli),
+            _ => return Ok(()),
         };
-        if is_said && cli.global.bootstrap().is_some() {
-            let message = format!("{own} and does not accept a bootstrap list: omit -b\n");
+        if is_bootstrap_explicit && has_bootstrap {
+            let message = format!("{own_brokers} and does not accept a bootstrap list: omit -b\n");
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
-        Ok(cli)
+        Ok(())
     }
 }
 
@@ -206,7 +221,13 @@ pub(crate) struct Global {
     client_setting_keys: Vec<String>,
     /// The data directory of the embedded broker. It is not used if -b or -F specifies the brokers.
     /// The option overrides MILENA_BOOTSTRAP
-    #[arg(long, global = true, env = "MILENA_DATA", default_value = data_dir::DEFAULT, value_name = "DIR")]
+    #[arg(
+        long,
+        global = true,
+        env = "MILENA_DATA",
+        default_value = data_dir::DEFAULT,
+        value_name = "DIR"
+    )]
     pub(crate) data: PathBuf,
     /// Whether `data` is from the command line. Only then does it override log.dirs of a broker.
     #[arg(skip)]
@@ -219,8 +240,11 @@ pub(crate) struct Global {
 impl Global {
     /// The bootstrap list. `None` if it is empty, for example because the environment variable is.
     pub(crate) fn bootstrap(&self) -> Option<&str> {
-        let of_file = self.settings.bootstrap.as_deref().filter(|_| !self.is_bootstrap_explicit);
-        of_file.or(self.bootstrap.as_deref()).filter(|list| !list.trim().is_empty())
+        let list = match &self.settings.bootstrap {
+            Some(of_file) if !self.is_bootstrap_explicit => of_file,
+            _ => self.bootstrap.as_ref()?,
+        };
+        if list.trim().is_empty() { None } else { Some(list) }
     }
 
     /// Acts as if the command line had `-b list`.
@@ -237,6 +261,7 @@ impl Global {
     pub(crate) fn read_settings(&mut self) -> anyhow::Result<()> {
         let invalid = |error| usage_error(in_one_line(&error));
         let of_admin = self.data.join("admin.properties");
+
         if let Some(path) = &self.config_file {
             self.settings = SettingsFile::read(path).map_err(invalid)?;
         } else if self.bootstrap().is_none()

@@ -107,7 +107,12 @@ pub(crate) struct ProduceArgs {
     transactional_id: Option<String>,
     /// Commit a transaction after every N records, and at the end of the input. If the input is
     /// slow, commit earlier: after half of transaction.timeout.ms
-    #[arg(long, value_name = "N", requires = "transactional_id", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(
+        long,
+        value_name = "N",
+        requires = "transactional_id",
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
     pub(crate) transaction_size: Option<u64>,
     #[command(flatten)]
     pub(crate) properties: Properties,
@@ -165,7 +170,9 @@ impl ProduceArgs {
             .second_operand
             .as_deref()
             .is_some_and(|file| file.exists() || file == Path::new("-"));
-        if self.topic.is_none() && !has_input_file && (topic == "-" || Path::new(topic).is_file()) {
+        let is_topic_a_file = || topic == "-" || Path::new(topic).is_file();
+
+        if self.topic.is_none() && !has_input_file && is_topic_a_file() {
             return Err(format!(
                 "`{topic}` is a file: put the topic before it, or write `-t {topic}` if the topic \
                  has this name"
@@ -178,6 +185,7 @@ impl ProduceArgs {
         if self.json {
             return LineFormat::Json;
         }
+
         let key = match (&self.key_separator, &self.json_key) {
             (Some(separator), _) => KeyRule::Separator(separator.0.clone()),
             (None, Some(field)) => KeyRule::JsonField(field.clone()),
@@ -188,14 +196,16 @@ impl ProduceArgs {
 
     /// The producer's settings. Later ones override earlier ones.
     pub(crate) fn settings(&self) -> Vec<Property> {
-        let codec = self.compression.and_then(|codec| codec.to_possible_value());
-        let compression = codec.map(|codec| Property::new("compression.type", codec.get_name()));
-        let id = self.transactional_id.as_deref().map(|id| Property::new("transactional.id", id));
-        compression
-            .into_iter()
-            .chain(id)
-            .chain(self.properties.properties.iter().cloned())
-            .collect()
+        let mut settings = Vec::new();
+        if let Some(codec) = self.compression.and_then(|codec| codec.to_possible_value()) {
+            settings.push(Property::new("compression.type", codec.get_name()));
+        }
+        if let Some(id) = &self.transactional_id {
+            settings.push(Property::new("transactional.id", id));
+        }
+
+        settings.extend(self.properties.properties.iter().cloned());
+        settings
     }
 }
 
@@ -203,8 +213,11 @@ impl FromStr for HeaderArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (key, value) =
-            text.split_once('=').map_or((text, None), |(key, value)| (key, Some(value)));
+        let (key, value) = match text.split_once('=') {
+            Some((key, value)) => (key, Some(value)),
+            None => (text, None),
+        };
+
         if key.is_empty() {
             return Err("expected KEY=VALUE".to_owned());
         }
@@ -216,11 +229,10 @@ impl FromStr for PartitionArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = || text.parse().ok().filter(|partition| *partition >= 0).map(Self::At);
-        if text == "any" {
-            Ok(Self::Any)
-        } else {
-            number().ok_or_else(|| "expected a number, or any".to_owned())
+        match text.parse() {
+            Ok(partition) if partition >= 0 => Ok(Self::At(partition)),
+            _ if text == "any" => Ok(Self::Any),
+            _ => Err("expected a number, or any".to_owned()),
         }
     }
 }

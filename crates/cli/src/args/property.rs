@@ -17,7 +17,12 @@ pub(crate) struct Properties {
     /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated; the last
     /// value wins. Other users can see command-line arguments, so pass secrets by reference: -X
     /// 'sasl.password=${env:NAME}', or ${file:PATH}
-    #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(client_setting))]
+    #[arg(
+        short = 'X',
+        long = "property",
+        value_name = "KEY=VALUE",
+        value_parser = SettingParser(client_setting)
+    )]
     pub(crate) properties: Vec<Property>,
 }
 
@@ -25,9 +30,11 @@ impl Properties {
     /// Returns the settings for one of several clients. This includes unknown settings, so that the
     /// client refuses them.
     pub(crate) fn of(&self, kind: ClientKind) -> Vec<Property> {
-        let is_for_it = |setting: &&Property| {
-            clients_of(&setting.key).ok().is_none_or(|kinds| kinds.contains(&kind))
+        let is_for_it = |setting: &&Property| match clients_of(&setting.key) {
+            Ok(kinds) => kinds.contains(&kind),
+            Err(_) => true,
         };
+
         self.properties
             .iter()
             .filter(|setting| !setting.is_for_registry())
@@ -56,6 +63,7 @@ impl TypedValueParser for SettingParser {
             Some((None, Some(long))) => format!("--{long}"),
             _ => "setting".to_owned(),
         };
+
         self.0(&text.to_string_lossy()).map_err(|reason| {
             clap::Error::raw(ErrorKind::InvalidValue, format!("invalid {name}: {reason}\n"))
                 .with_cmd(command)
@@ -78,10 +86,9 @@ fn client_setting(text: &str) -> Result<Property, String> {
     let property = setting(text)?;
     if property.key == "bootstrap.servers" || is_misspelt_bootstrap(&property.key) {
         // A list that is not made of addresses may contain a password.
-        let is_valid = property
-            .value
-            .split(',')
-            .all(|entry| HostPort::parse(entry.trim()).is_some_and(|_| !entry.contains('@')));
+        let is_address =
+            |entry: &str| HostPort::parse(entry.trim()).is_some() && !entry.contains('@');
+        let is_valid = property.value.split(',').all(is_address);
         let example = if is_valid { &property.value } else { "HOST:PORT" };
         return Err(format!("specify the brokers with -b: `-b {example}`"));
     }

@@ -109,9 +109,12 @@ fn required_entity() -> ArgGroup {
 }
 
 fn quota(text: &str) -> Result<(String, f64), &'static str> {
-    let parsed = text
-        .split_once('=')
-        .and_then(|(key, rate)| Some((key.to_owned(), rate.parse::<f64>().ok()?)));
-    let valid = parsed.filter(|(_, rate)| rate.is_finite() && *rate > 0.0);
-    valid.ok_or("expected a quota and a number greater than 0, such as producer_byte_rate=1000000")
+    const EXPECTED: &str =
+        "expected a quota and a number greater than 0, such as producer_byte_rate=1000000";
+
+    let (key, rate) = text.split_once('=').ok_or(EXPECTED)?;
+    match rate.parse::<f64>() {
+        Ok(rate) if rate.is_finite() && rate > 0.0 => Ok((key.to_owned(), rate)),
+        _ => Err(EXPECTED),
+    }
 }

@@ -59,7 +59,13 @@ pub(crate) struct RecordSchemas {
     key_message: Option<String>,
     /// Use no schema: keep the bytes of keys and values as they are. --raw=key and --raw=value do
     /// that for one of them
-    #[arg(long, value_name = "PART", num_args = 0..=1, default_missing_value = "both", require_equals = true)]
+    #[arg(
+        long,
+        value_name = "PART",
+        num_args = 0..=1,
+        default_missing_value = "both",
+        require_equals = true
+    )]
     #[arg(hide_possible_values = true, help_heading = "Schemas")]
     raw: Option<RawParts>,
 }
@@ -73,7 +79,12 @@ enum RawParts {
 
 impl RecordSchemas {
     pub(crate) fn is_raw(&self, part: Part) -> bool {
-        self.raw.is_some_and(|raw| raw != of_part(part, RawParts::Value, RawParts::Key))
+        match self.raw {
+            None => false,
+            Some(RawParts::Key) => matches!(part, Part::Key),
+            Some(RawParts::Value) => matches!(part, Part::Value),
+            Some(RawParts::Both) => true,
+        }
     }
 
     pub(crate) fn is_all_raw(&self) -> bool {
@@ -226,6 +237,7 @@ impl FromStr for ReferenceArg {
         let parts =
             text.split_once('=').filter(|(name, subject)| !name.is_empty() && !subject.is_empty());
         let (name, target) = parts.ok_or("expected NAME=SUBJECT, or NAME=SUBJECT:VERSION")?;
+
         // A subject can contain a colon, so split at the last one, and only before a number.
         let versioned =
             target.rsplit_once(':').and_then(|(subject, end)| Some((subject, end.parse().ok()?)));

@@ -8,8 +8,9 @@ use super::groups::TopicSelector;
 use crate::settings::Property;
 
 const OFFSETS_DETAILS: &str = "\
-END is the offset after the last record that consumers can read. AT-MOST is END minus START. There are fewer records if compaction has \
-removed some, and each transaction takes one more offset. --count reads the records, and so finds their exact number.
+END is the offset after the last record that consumers can read. AT-MOST is END minus START. There \
+are fewer records if compaction has removed some, and each transaction takes one more offset. \
+--count reads the records, and so finds their exact number.
 
 Examples:
   milena topics offsets orders
