@@ -98,25 +98,26 @@ impl ImageVariables {
     pub(super) fn settings(&self) -> anyhow::Result<Vec<Property>> {
         let mut settings = Vec::new();
         let mut of_bitnami = Vec::new();
+
         for (name, value) in &self.0 {
-            let (name, settings) =
-                match (name.strip_prefix(BITNAMI_PREFIX), name.strip_prefix("KAFKA_")) {
-                    (Some(name), _) => (name, &mut of_bitnami),
-                    (None, Some(own))
-                        if own.starts_with("TLS_") || own == "CERTIFICATE_PASSWORD" =>
-                    {
-                        bail!(
-                            "{name} is not supported: describe the stores with \
-                         KAFKA_CFG_SSL_KEYSTORE_LOCATION, _PASSWORD and _TYPE and the same for \
-                         TRUSTSTORE, and ask for client certificates with \
-                         KAFKA_CFG_SSL_CLIENT_AUTH"
-                        )
-                    }
-                    (None, Some(name)) if !NO_SETTINGS.contains(&name) => (name, &mut settings),
-                    _ => continue,
-                };
-            settings.push(to_setting(name, value.expose())?);
+            if let Some(key) = name.strip_prefix(BITNAMI_PREFIX) {
+                of_bitnami.push(to_setting(key, value.expose())?);
+                continue;
+            }
+
+            let Some(key) = name.strip_prefix("KAFKA_") else { continue };
+            if key.starts_with("TLS_") || key == "CERTIFICATE_PASSWORD" {
+                bail!(
+                    "{name} is not supported: describe the stores with \
+                     KAFKA_CFG_SSL_KEYSTORE_LOCATION, _PASSWORD and _TYPE and the same for \
+                     TRUSTSTORE, and ask for client certificates with KAFKA_CFG_SSL_CLIENT_AUTH"
+                );
+            }
+            if !NO_SETTINGS.contains(&key) {
+                settings.push(to_setting(key, value.expose())?);
+            }
         }
+
         settings.append(&mut of_bitnami);
         Ok(settings)
     }
@@ -143,6 +144,7 @@ impl ImageVariables {
             let items = self.get(&name).unwrap_or_default().split([',', ';']);
             items.map(str::trim).filter(|item| !item.is_empty()).collect()
         };
+
         let mut users = Vec::new();
         for (prefix, hash) in USER_VARIABLES {
             let names = list(format!("{prefix}_USERS"));
@@ -154,6 +156,7 @@ impl ImageVariables {
                 names.len(),
                 passwords.len()
             );
+
             for (name, password) in names.into_iter().zip(passwords) {
                 users.push(ScramUser { name: name.to_owned(), hash, password: password.into() });
             }
@@ -170,17 +173,20 @@ impl ImageVariables {
                 "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
             ));
         }
+
         if !settings.contains("advertised.listeners") {
             replace_advertised_host_name(settings);
         }
         if let Some(listeners) = self.default_listeners(settings) {
             settings.set_default(Property::new("listeners", &listeners));
         }
+
         // Kafka advertises the name of its machine, where `milena broker` would advertise the
         // loopback address.
         let advertised = settings.get("advertised.listeners").or(settings.get("listeners"));
-        if let (Some(host), Some(advertised)) =
-            (host_name, advertised.filter(|list| list.contains("://:")))
+        if let Some(host) = host_name
+            && let Some(advertised) = advertised
+            && advertised.contains("://:")
         {
             let complete = advertised.replace("://:", &format!("://{host}:"));
             settings.set(Property::new("advertised.listeners", &complete));
@@ -191,16 +197,19 @@ impl ImageVariables {
     /// `localhost:9092`, like `milena broker`.
     fn default_listeners(&self, settings: &BrokerSettings) -> Option<String> {
         const OF_KAFKA: &str = "PLAINTEXT://:9092";
+
         let Some(advertised) = settings.get("advertised.listeners") else {
-            return (self.is_for_bitnami() || settings.contains("zookeeper.connect"))
-                .then(|| OF_KAFKA.to_owned());
+            let has_kafkas_default =
+                self.is_for_bitnami() || settings.contains("zookeeper.connect");
+            return has_kafkas_default.then(|| OF_KAFKA.to_owned());
         };
-        if self.is_for_bitnami()
-            && advertised.starts_with("PLAINTEXT://")
-            && !advertised.contains(',')
-        {
+
+        let is_single_plaintext =
+            advertised.starts_with("PLAINTEXT://") && !advertised.contains(',');
+        if self.is_for_bitnami() && is_single_plaintext {
             return Some(OF_KAFKA.to_owned());
         }
+
         // The images of Apache and Confluent listen on the advertised ports, at all addresses.
         Some(with_host(advertised, ""))
     }
@@ -226,6 +235,7 @@ fn replace_advertised_host_name(settings: &mut BrokerSettings) {
         |name| settings.remove(name).and_then(|port| port.value.parse::<u16>().ok());
     let port = take_port("port").unwrap_or(9092);
     let advertised_port = take_port("advertised.port").unwrap_or(port);
+
     settings.set_default(Property::new("listeners", &format!("PLAINTEXT://:{port}")));
     settings.set(Property::new(
         "advertised.listeners",
@@ -252,30 +262,36 @@ pub(super) fn check_whole_cluster(settings: &BrokerSettings) -> anyhow::Result<O
              other containers. {SEVERAL_BROKERS}"
         )
     };
+
     for name in
         ["controller.quorum.voters", "controller.quorum.bootstrap.servers", "initial.controllers"]
     {
         let count = list(name).len();
         ensure!(count <= 1, explain(format!("{name} names {count} controllers")));
     }
+
     if let [role @ ("broker" | "controller")] = list("process.roles")[..] {
         bail!(
             explain(format!("process.roles makes this node only a {role}"))
                 + ", with the roles broker,controller"
         );
     }
-    Ok((!list("zookeeper.connect").is_empty()).then(|| {
-        format!(
-            "this container is a whole cluster: it does not use ZooKeeper, and does not join \
-             other brokers. {SEVERAL_BROKERS}"
-        )
-    }))
+
+    if list("zookeeper.connect").is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "this container is a whole cluster: it does not use ZooKeeper, and does not join other \
+         brokers. {SEVERAL_BROKERS}"
+    )))
 }
 
 /// `name` is that of a variable without its prefix.
 fn to_setting(name: &str, value: &str) -> anyhow::Result<Property> {
     // `_` is a dot, `__` an underscore, and `___` a hyphen.
     let key = name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
+
+    // The image names a store, and the file with its password, relative to `SECRETS`.
     let of_store = |suffix| {
         let store = key.strip_suffix(suffix)?;
         ["ssl.key", "ssl.keystore", "ssl.truststore"]
@@ -283,6 +299,7 @@ fn to_setting(name: &str, value: &str) -> anyhow::Result<Property> {
             .any(|end| store.ends_with(end))
             .then_some(store)
     };
+
     Ok(if let Some(store) = of_store(".filename") {
         Property { key: format!("{store}.location"), value: format!("{SECRETS}/{value}") }
     } else if let Some(store) = of_store(".credentials") {
@@ -294,6 +311,7 @@ fn to_setting(name: &str, value: &str) -> anyhow::Result<Property> {
 
 /// The image writes the value into a properties file, so `\n` is a line break.
 fn unescape(value: &str) -> anyhow::Result<String> {
+    // The value may be a password, and a `Property` erases it when it is dropped.
     let line = Property {
         key: String::new(),
         value: format!("key={}", value.replace('\n', "\\n").replace('\r', "\\r")),

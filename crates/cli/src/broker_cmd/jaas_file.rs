@@ -33,6 +33,7 @@ fn to_settings(text: &str) -> anyhow::Result<Vec<Property>> {
             }
             _ => continue,
         };
+
         let modules = entries.entry(prefix).or_default();
         let mechanism = match name.as_str() {
             "PlainLoginModule" => "plain",
@@ -47,6 +48,7 @@ fn to_settings(text: &str) -> anyhow::Result<Vec<Property>> {
         };
         modules.entry(mechanism).or_insert(text);
     }
+
     let mut settings = Vec::new();
     for (prefix, mut modules) in entries {
         // The entry of a listener replaces the general one. So if it has no users for PLAIN, the

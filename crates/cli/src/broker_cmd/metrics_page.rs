@@ -51,6 +51,19 @@ struct ScrapeAccess {
     token: Option<String>,
 }
 
+/// A connection that counts towards [`CONNECTIONS_MAX`].
+struct OpenConnection {
+    task: AbortHandle,
+    /// Whether the peer has sent a valid request.
+    is_scrape: Arc<AtomicBool>,
+}
+
+/// The response to a request that does not get the page.
+struct Refusal {
+    status: StatusCode,
+    advice: &'static str,
+}
+
 impl MetricsPage {
     pub(super) async fn bind(args: &BrokerArgs) -> anyhow::Result<Self> {
         let mut page = Self { listener: None, pushes: Arc::default() };
@@ -65,40 +78,46 @@ impl MetricsPage {
     }
 
     pub(super) fn receiver(&self) -> Option<TelemetryReceiver> {
+        self.listener.as_ref()?;
+
         let pushes = Arc::clone(&self.pushes);
-        self.listener.is_some().then(|| {
-            TelemetryReceiver::new(move |push| pushes.lock().receive(&push, Instant::now()))
-        })
+        Some(TelemetryReceiver::new(move |push| pushes.lock().receive(&push, Instant::now())))
     }
 
     /// Answers scrapes until the first signal. One snapshot is made at a time.
     pub(super) async fn serve_until(&self, stop: &Stop, snapshot: impl AsyncFn() -> Metrics) {
         let Some(listener) = &self.listener else { return stop.asked(1).await };
+
         let (ask, mut asked) = mpsc::channel(1);
         let mut connections = JoinSet::new();
-        let mut oldest_first = VecDeque::<(AbortHandle, Arc<AtomicBool>)>::new();
+        let mut oldest_first = VecDeque::<OpenConnection>::new();
         let access = ScrapeAccess {
             is_private: listener.local_addr().is_ok_and(|address| address.ip().is_loopback()),
             token: env::var("MILENA_METRICS_TOKEN").ok().filter(|token| !token.is_empty()),
         };
+
         loop {
             tokio::select! {
                 () = stop.asked(1) => return,
                 accepted = listener.accept() => match accepted {
                     Ok((stream, _)) => {
-                        if oldest_first.len() == CONNECTIONS_MAX {
-                            let idle = oldest_first.iter().position(|(_, is_scrape)| !is_scrape.load(Ordering::Relaxed));
-                            if let Some((connection, _)) = oldest_first.remove(idle.unwrap_or(0)) {
-                                connection.abort();
-                            }
-                        }
+                        make_room(&mut oldest_first);
+
                         let is_scrape = Arc::default();
-                        let scrape = serve_scrape(stream, access.clone(), Arc::clone(&is_scrape), ask.clone());
-                        oldest_first.push_back((connections.spawn(timeout(SCRAPE_TIMEOUT, scrape)), is_scrape));
+                        let scrape = serve_scrape(
+                            stream,
+                            access.clone(),
+                            Arc::clone(&is_scrape),
+                            ask.clone(),
+                        );
+                        let task = connections.spawn(timeout(SCRAPE_TIMEOUT, scrape));
+                        oldest_first.push_back(OpenConnection { task, is_scrape });
                     }
                     Err(_) => sleep(ACCEPT_BACKOFF).await,
                 },
-                Some(_) = connections.join_next() => oldest_first.retain(|(connection, _)| !connection.is_finished()),
+                Some(_) = connections.join_next() => {
+                    oldest_first.retain(|connection| !connection.task.is_finished());
+                }
                 Some(scrape) = asked.recv() => self.render(snapshot().await, scrape).await,
             }
         }
@@ -110,8 +129,21 @@ impl MetricsPage {
             metrics.extend(pushes.lock().snapshot(Instant::now()));
             scrape.send(metrics.to_prometheus())
         };
+
         // Ignore the error: the scrape may have timed out.
         let _ = spawn_blocking(render).await;
+    }
+}
+
+/// At the limit, closes the oldest idle connection, or the oldest of all if none is idle.
+fn make_room(oldest_first: &mut VecDeque<OpenConnection>) {
+    if oldest_first.len() != CONNECTIONS_MAX {
+        return;
+    }
+
+    let idle = oldest_first.iter().position(|open| !open.is_scrape.load(Ordering::Relaxed));
+    if let Some(connection) = oldest_first.remove(idle.unwrap_or(0)) {
+        connection.task.abort();
     }
 }
 
@@ -129,49 +161,48 @@ async fn serve_scrape(
     http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await
 }
 
-fn refusal(
-    request: &Request<Incoming>,
-    access: &ScrapeAccess,
-) -> Option<(StatusCode, &'static str)> {
+fn refusal(request: &Request<Incoming>, access: &ScrapeAccess) -> Option<Refusal> {
     let host = request
         .headers()
         .get(HOST)
         .and_then(|host| host.to_str().ok()?.split(':').next())
         .unwrap_or_default();
+
     // A web site can point its own name to the loopback address (DNS rebinding). Containers use
     // names below `.internal`.
-    if access.is_private
-        && host.contains('.')
-        && !host.ends_with(".internal")
-        && host.parse::<IpAddr>().is_err()
-    {
-        return Some((
-            StatusCode::MISDIRECTED_REQUEST,
-            "use localhost or an IP address as the host\n",
-        ));
+    let is_public_name =
+        host.contains('.') && !host.ends_with(".internal") && host.parse::<IpAddr>().is_err();
+    if access.is_private && is_public_name {
+        let advice = "use localhost or an IP address as the host\n";
+        return Some(Refusal { status: StatusCode::MISDIRECTED_REQUEST, advice });
     }
+
     let sent = request
         .headers()
         .get(AUTHORIZATION)
         .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-    if access
-        .token
-        .as_ref()
-        .is_some_and(|token| token.as_bytes().ct_ne(sent.unwrap_or_default()).into())
+    if let Some(token) = &access.token
+        && bool::from(token.as_bytes().ct_ne(sent.unwrap_or_default()))
     {
-        return Some((StatusCode::UNAUTHORIZED, "send MILENA_METRICS_TOKEN as a bearer token\n"));
+        let advice = "send MILENA_METRICS_TOKEN as a bearer token\n";
+        return Some(Refusal { status: StatusCode::UNAUTHORIZED, advice });
     }
+
     let is_scrape = request.method().is_safe() && request.uri().path() == "/metrics";
-    (!is_scrape).then_some((StatusCode::NOT_FOUND, "use GET /metrics\n"))
+    if !is_scrape {
+        return Some(Refusal { status: StatusCode::NOT_FOUND, advice: "use GET /metrics\n" });
+    }
+    None
 }
 
 async fn respond(
-    refusal: Option<(StatusCode, &'static str)>,
+    refusal: Option<Refusal>,
     ask: mpsc::Sender<oneshot::Sender<String>>,
 ) -> anyhow::Result<Response<String>> {
-    if let Some((status, text)) = refusal {
-        return Ok(Response::builder().status(status).body(text.to_owned())?);
+    if let Some(Refusal { status, advice }) = refusal {
+        return Ok(Response::builder().status(status).body(advice.to_owned())?);
     }
+
     let (scrape, page) = oneshot::channel();
     ask.send(scrape).await?;
     Ok(Response::builder()

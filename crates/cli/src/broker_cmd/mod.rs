@@ -34,14 +34,17 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     if !args.memory {
         data_dir::refuse_links(&global.data)?;
     }
+
     let page = MetricsPage::bind(args).await?;
     setup.config.telemetry_receiver = page.receiver();
+
     let in_directory =
         || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
     let needs_cluster = args.secured || args.stdio || args.schema_registry.is_some();
     if let Some(brokers) = args.brokers.or_else(in_directory).or(needs_cluster.then_some(1)) {
         return Box::pin(several::run(&global, args, setup, brokers, &stop, &page)).await;
     }
+
     let config = setup.config.clone();
     try_ports(&global.data, config.listeners.iter().map(|listener| listener.bind))?;
     let is_secured = config.is_secured();
@@ -51,9 +54,11 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
         // broker: the next start recovers them. The exit code is the same as for a later stop.
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
+
     setup.report_ignored();
     TemporaryBroker::forget(&global.data);
     data_dir::mark_secured(&global.data, is_secured)?;
+
     let mut out = Sink::stdout();
     let bootstrap = broker.bootstrap();
     let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());
@@ -63,9 +68,11 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
             global.data.display()
         ));
     }
+
     if printed.is_ok() {
         page.serve_until(&stop, || broker.metrics()).await;
     }
+
     tokio::select! {
         closed = broker.shutdown() => closed.context("the broker did not shut down cleanly")?,
         () = stop.asked(2) => return Ok(Outcome::Interrupted),
@@ -81,6 +88,7 @@ fn try_ports(dir: &Path, addresses: impl IntoIterator<Item = SocketAddr>) -> any
     if !matches!(DataDirState::of(dir), Ok(DataDirState::Free)) {
         return Ok(());
     }
+
     for address in addresses {
         std::net::TcpListener::bind(address).map_err(|source| {
             port_error(&BrokerError::Bind {
@@ -105,26 +113,31 @@ async fn start(config: BrokerConfig, topics: &[TopicSpec]) -> anyhow::Result<Bro
         BrokerError::ForeignFile(_) => data_dir::foreign_file_error(&error),
         error => error.into(),
     })?;
+
     for topic in topics {
-        let (partitions, replicas) = counts(topic);
+        let TopicCounts { partitions, replicas } = TopicCounts::of(topic);
         match broker.create_topic(&topic.name, partitions, replicas).await {
             Ok(()) | Err(BrokerError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
             Err(error) => {
                 broker.shutdown().await?;
-                return Err(topic_error(
-                    topic,
-                    &error,
-                    matches!(error, BrokerError::Refused { .. }),
-                ));
+                let is_refused = matches!(error, BrokerError::Refused { .. });
+                return Err(topic_error(topic, &error, is_refused));
             }
         }
     }
     Ok(broker)
 }
 
-/// Returns the partitions and replicas of a topic, with −1 for the broker's default.
-fn counts(topic: &TopicSpec) -> (i32, i16) {
-    (topic.partitions.unwrap_or(-1), topic.replicas.unwrap_or(-1))
+/// The size of a new topic, with −1 for the broker's default.
+struct TopicCounts {
+    partitions: i32,
+    replicas: i16,
+}
+
+impl TopicCounts {
+    fn of(topic: &TopicSpec) -> Self {
+        Self { partitions: topic.partitions.unwrap_or(-1), replicas: topic.replicas.unwrap_or(-1) }
+    }
 }
 
 /// Builds the error for `--topic`. If the controller has refused the topic, it is reported as a

@@ -32,7 +32,11 @@ impl PushedMetrics {
         match push.metrics() {
             Ok(metrics) => self.replace(push.client_instance_id, metrics, lifetime, now),
             Err(error) => {
-                tracing::debug!(client_id = push.client_id, %error, "cannot decode the telemetry of a client");
+                tracing::debug!(
+                    client_id = push.client_id,
+                    %error,
+                    "cannot decode the telemetry of a client"
+                );
                 self.dropped_pushes += 1;
             }
         }
@@ -48,11 +52,13 @@ impl PushedMetrics {
         now: Instant,
     ) {
         self.bytes -= self.clients.remove(&client).map_or(0, |last| last.bytes);
+
         let metrics: Metrics = metrics
             .into_iter()
             .filter(|metric| lifetime.is_some() || metric.kind == MetricKind::Counter)
             .collect();
         let bytes: usize = metrics.iter().map(Metric::estimated_size).sum();
+
         if bytes > CLIENT_BYTES_MAX.min(BYTES_MAX - self.bytes) {
             self.dropped_pushes += 1;
         } else if bytes > 0 {
@@ -66,6 +72,7 @@ impl PushedMetrics {
     pub(super) fn snapshot(&mut self, now: Instant) -> Metrics {
         self.clients.retain(|_, last| now < last.expires_at);
         self.bytes = self.clients.values().map(|last| last.bytes).sum();
+
         let dropped = Metric {
             group: "kafka.server:type=client-metrics",
             name: "dropped-push-total".into(),

@@ -1,4 +1,5 @@
-//! [`BrokerSetup`]: the settings of `milena broker`, from Kafka's file, the variables of its image, and the command line.
+//! [`BrokerSetup`]: the settings of `milena broker`, from Kafka's file, the variables of its image,
+//! and the command line.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -53,6 +54,7 @@ impl BrokerSetup {
         let host = args.host.as_deref().unwrap_or(DEFAULT_HOST);
         let default_port = if args.stdio { 0 } else { DEFAULT_PORT };
         let first = resolve(host, args.port.unwrap_or(default_port)).await?;
+
         let invalid = |error| usage_error(in_one_line(&error));
         let image = args.from_env.then(ImageVariables::of_process);
         let is_on_one_address = args.host.is_some() && !first.ip().is_unspecified();
@@ -61,13 +63,17 @@ impl BrokerSetup {
         for setting in &args.properties {
             merged.set(setting.clone());
         }
-        // This comes before the broker sees the setting, because it would fail on a name that only
-        // resolves in another network.
-        if let Some(listeners) = merged.get("listeners").filter(|_| args.host.is_some()) {
+
+        // Apply --host before the broker sees `listeners`, because the broker would fail on a name
+        // that only resolves in another network.
+        if args.host.is_some()
+            && let Some(listeners) = merged.get("listeners")
+        {
             let host =
                 if first.is_ipv6() { format!("[{}]", first.ip()) } else { first.ip().to_string() };
             merged.set(Property::new("listeners", &image_variables::with_host(listeners, &host)));
         }
+
         let addresses = ListenerOptions {
             first,
             advertised_host: args.advertised_host(first),
@@ -77,6 +83,7 @@ impl BrokerSetup {
             port: args.port,
             advertise: args.advertise.clone(),
         };
+
         let mut listener = ListenerConfig::loopback(0);
         listener.bind = first;
         listener.advertised_host = addresses.advertised_host.clone();
@@ -92,29 +99,23 @@ impl BrokerSetup {
         let mut ignored = BTreeSet::new();
         for setting in merged.into_properties() {
             let key = setting.key.clone();
-            let is_known = if matches!(&*key, "log.dirs" | "log.dir")
-                && (args.memory || global.is_data_explicit)
-            {
+            let is_overridden_dir =
+                matches!(&*key, "log.dirs" | "log.dir") && (args.memory || global.is_data_explicit);
+            let is_known = if is_overridden_dir {
                 Ok(false)
             } else if is_on_command_line(args, &key) {
                 config.set(&key, &setting.value).map(|()| true)
             } else {
                 config.set_if_known(&key, &setting.value)
             };
+
             if is_known.map_err(usage_error)? {
                 settings.push(setting);
             } else {
-                // Print only what looks like a setting's name, because a stray line may be part of
-                // a private key or a password.
-                let is_name = key.contains('.')
-                    && !key.contains(|c: char| c.is_uppercase() || "/+".contains(c));
-                ignored.insert(if is_name {
-                    key
-                } else {
-                    "entries that are not settings".to_owned()
-                });
+                ignored.insert(name_for_report(key));
             }
         }
+
         ignored.append(&mut config.ignored_settings);
         addresses.apply(&mut config, 0);
         Ok(Self { config, addresses, settings, ignored })
@@ -140,6 +141,7 @@ impl BrokerSetup {
         if let Some(host) = &self.addresses.advertised_host {
             builder = builder.advertised_host(host);
         }
+
         self.ignored.remove("broker.session.timeout.ms");
         // The directories of a cluster are named after the ids.
         let can_choose_id = brokers == 1 && (args.memory || self.config.node_id == 1);
@@ -155,6 +157,7 @@ impl BrokerSetup {
                 self.ignored.insert(key.clone());
             }
         }
+
         let addresses = self.addresses.clone();
         let cluster_id = self.config.cluster_id.clone();
         let fsync = self.config.fsync;
@@ -167,9 +170,10 @@ impl BrokerSetup {
             config.scram_users.clone_from(&users);
             // `report_ignored` names them.
             config.ignored_settings.clear();
-            let further =
+
+            let port_shift =
                 if brokers == 1 { 0 } else { u16::try_from(config.node_id - 1).unwrap_or(0) };
-            addresses.apply(config, further);
+            addresses.apply(config, port_shift);
         }))
     }
 
@@ -184,37 +188,50 @@ impl BrokerSetup {
 
 impl ListenerOptions {
     /// Applies the options. In a cluster, this broker's ports are the first broker's plus
-    /// `further`.
-    fn apply(&self, config: &mut BrokerConfig, further: u16) {
+    /// `port_shift`.
+    fn apply(&self, config: &mut BrokerConfig, port_shift: u16) {
         // Without `listeners`, only the first one is for clients, and it has its address already.
         let count = if self.has_listeners { config.listeners.len() } else { 1 };
         for (index, listener) in config.listeners.iter_mut().take(count).enumerate() {
             if self.has_listeners {
-                self.move_listener(listener, index == 0, further);
+                self.move_listener(listener, index == 0, port_shift);
             }
             listener.advertised_port =
-                listener.advertised_port.map(|port| port.saturating_add(further));
+                listener.advertised_port.map(|port| port.saturating_add(port_shift));
             if self.advertise.is_some() {
                 listener.advertised_host.clone_from(&self.advertise);
             }
         }
     }
 
-    fn move_listener(&self, listener: &mut ListenerConfig, is_first: bool, further: u16) {
+    fn move_listener(&self, listener: &mut ListenerConfig, is_first: bool, port_shift: u16) {
         if self.has_host && !self.has_advertised_listeners {
             listener.advertised_host.clone_from(&self.advertised_host);
         }
-        if let Some(port) = self.port.filter(|port| is_first || *port == 0) {
+
+        // --port moves only the first listener, but 0 lets the system choose all ports.
+        if let Some(port) = self.port
+            && (is_first || port == 0)
+        {
             // If the advertised port differs from the listener's, the user is forwarding it, so
             // leave it unchanged.
             listener.advertised_port =
                 listener.advertised_port.filter(|port| *port != listener.bind.port());
             listener.bind.set_port(port);
         }
+
         if listener.bind.port() != 0 {
-            listener.bind.set_port(listener.bind.port().saturating_add(further));
+            listener.bind.set_port(listener.bind.port().saturating_add(port_shift));
         }
     }
+}
+
+/// Returns the key only if it looks like a setting's name, because a stray line may be part of a
+/// private key or a password.
+fn name_for_report(key: String) -> String {
+    let is_name =
+        key.contains('.') && !key.contains(|c: char| c.is_uppercase() || "/+".contains(c));
+    if is_name { key } else { "entries that are not settings".to_owned() }
 }
 
 fn is_on_command_line(args: &BrokerArgs, key: &str) -> bool {
@@ -228,6 +245,7 @@ fn check_port_ranges(listeners: &[ListenerConfig], brokers: i32) -> anyhow::Resu
         listeners.iter().map(|listener| (listener.bind.port(), &listener.name)).collect();
     ports.retain(|(port, _)| *port != 0);
     ports.sort();
+
     for ((port, name), (next_port, next_name)) in ports.iter().zip(ports.iter().skip(1)) {
         let last = i32::from(*port) + brokers - 1;
         if brokers > 1 && i32::from(*next_port) <= last {
@@ -254,6 +272,7 @@ fn read_kafkas_settings(
     let of_file = args.file.as_deref().map(read_file).transpose()?.unwrap_or_default();
     let of_image = image.map(ImageVariables::settings).transpose()?.unwrap_or_default();
     let all: BrokerSettings = of_file.into_iter().chain(of_image).collect();
+
     let mut providers = ConfigProviders::standard();
     let mut unresolved = Vec::new();
     for setting in all.into_properties() {
@@ -261,11 +280,13 @@ fn read_kafkas_settings(
             unresolved.push(setting);
         }
     }
+
     let mut settings = BrokerSettings::default();
     for Property { key, value } in &unresolved {
         let value = providers.resolve(value.trim()).with_context(|| format!("`{key}`"))?;
         settings.set(Property { key: key.clone(), value });
     }
+
     if let Some(image) = image {
         if let Some(warning) = image_variables::check_whole_cluster(&settings)? {
             say(&warning);

@@ -12,7 +12,7 @@ use milena_protocol::ErrorCode;
 use milena_schemas::server::{ClusterBuilderExt as _, ClusterExt as _};
 use tokio::runtime::Handle;
 
-use super::{BrokerSetup, MetricsPage, counts, port_error, topic_error, try_ports};
+use super::{BrokerSetup, MetricsPage, TopicCounts, port_error, topic_error, try_ports};
 use crate::args::{BrokerArgs, Global};
 use crate::cluster::TemporaryBroker;
 use crate::control::{ControlServer, Executor, serve_stdio};
@@ -34,10 +34,12 @@ pub(super) async fn run(
             "--secured writes the passwords into the data directory: omit --memory",
         ));
     }
+
     let cluster = tokio::select! {
         started = start(global, args, setup, brokers) => Arc::new(started?),
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
+
     let executor = Executor::new(&cluster, args.fsync);
     let control = if args.memory {
         None
@@ -49,10 +51,13 @@ pub(super) async fn run(
                 .with_context(|| format!("no control port for the cluster on {}", dir.display()))?,
         )
     };
+
     let served = if args.stdio {
         cluster.start_journal();
         tokio::select! {
-            served = serve_stdio(executor) => served.context("cannot serve standard input and output"),
+            served = serve_stdio(executor) => {
+                served.context("cannot serve standard input and output")
+            }
             () = page.serve_until(stop, || cluster.metrics()) => Ok(()),
         }
     } else {
@@ -63,6 +68,7 @@ pub(super) async fn run(
         printed
     };
     drop(control);
+
     // Data in memory gains nothing from a clean shutdown, and a test waits for the end of each
     // cluster.
     if !args.memory {
@@ -78,6 +84,7 @@ fn print_address(dir: &Path, args: &BrokerArgs, cluster: &EmbeddedCluster) -> an
     let bootstrap = cluster.bootstrap();
     let registry = cluster.schema_registry_url().map(|url| format!("{url}\n")).unwrap_or_default();
     print(&format!("{bootstrap}\n{registry}"))?;
+
     if io::stderr().is_terminal() {
         let data = if args.memory { "its memory".to_owned() } else { dir.display().to_string() };
         say(&format!("the cluster serves {data} at {bootstrap}; Ctrl-C stops it"));
@@ -108,16 +115,21 @@ async fn start(
     if let Some(port) = args.schema_registry {
         builder = builder.schema_registry_at(port);
     }
+
     let first = setup.addresses.first;
     // With port 0 the system chooses all ports. If there are not enough ports after the first one,
     // the cluster reports it.
-    let port_of = |further: i32| {
-        Some(first.port()).filter(|port| *port != 0)?.checked_add(further.try_into().ok()?)
+    let address_of = |port_shift: i32| {
+        if first.port() == 0 {
+            return None;
+        }
+        let port = first.port().checked_add(port_shift.try_into().ok()?)?;
+        Some(SocketAddr::new(first.ip(), port))
     };
-    let port = |further| port_of(further).map(|port| SocketAddr::new(first.ip(), port));
     if !setup.addresses.has_listeners && !args.memory {
-        try_ports(&global.data, (0..brokers).map_while(port))?;
+        try_ports(&global.data, (0..brokers).map_while(address_of))?;
     }
+
     let cluster = builder.start().await.map_err(|error| match error {
         ClusterError::Cluster(BrokerError::InvalidConfig(_))
         | ClusterError::Broker { source: BrokerError::InvalidConfig(_), .. } => usage_error(error),
@@ -130,20 +142,19 @@ async fn start(
         }
         error => error.into(),
     })?;
+
     for topic in &args.topics {
-        let (partitions, replicas) = counts(topic);
+        let TopicCounts { partitions, replicas } = TopicCounts::of(topic);
         match cluster.create_topic(&topic.name, partitions, replicas).await {
             Ok(()) | Err(ClusterError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
             Err(error) => {
                 cluster.shutdown().await?;
-                return Err(topic_error(
-                    topic,
-                    &error,
-                    matches!(error, ClusterError::Refused { .. }),
-                ));
+                let is_refused = matches!(error, ClusterError::Refused { .. });
+                return Err(topic_error(topic, &error, is_refused));
             }
         }
     }
+
     setup.report_ignored();
     Ok(cluster)
 }
@@ -158,6 +169,7 @@ async fn close(cluster: Arc<EmbeddedCluster>) -> anyhow::Result<()> {
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     };
+
     // Heal all faults, because a broker that cannot reach the others cannot shut down cleanly.
     cluster.heal_all();
     Ok(cluster.shutdown().await?)
