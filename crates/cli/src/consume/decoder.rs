@@ -52,10 +52,12 @@ impl RecordDecoder {
         if schemas.is_all_raw() {
             return Ok(None);
         }
+
         let registry = RegistrySettings::new(global, &args.properties, &schemas.url)
             .or_embedded(global)
             .await?
             .client()?;
+
         let mut parts = Vec::new();
         for part in [Part::Key, Part::Value].into_iter().filter(|part| !schemas.is_raw(*part)) {
             let name = of_part(part, "key", "value");
@@ -73,10 +75,15 @@ impl RecordDecoder {
                 }
                 (None, None, None) => continue,
             };
-            if format.is_none_or(|format| of_part(part, format.has_key(), format.has_value())) {
+
+            // Without a format, the record is printed as JSON, which has both parts.
+            let is_printed =
+                format.is_none_or(|format| of_part(part, format.has_key(), format.has_value()));
+            if is_printed {
                 parts.push(PartDecoder { part, decoder, registry, has_subject: BTreeMap::new() });
             }
         }
+
         let default =
             if args.share_group.is_some() { SHARE_REGISTRY_TIMEOUT } else { REGISTRY_TIMEOUT };
         let registry_timeout = args
@@ -117,6 +124,7 @@ impl RecordDecoder {
                     )
                 })?;
         }
+
         let errors = [&decoded.key.error, &decoded.value.error];
         if errors.iter().any(|error| error.is_some()) {
             self.failures += 1;
@@ -157,15 +165,16 @@ impl PartDecoder {
         out.json.clear();
         out.schema_id = None;
         out.error = None;
+
         let Some(bytes) = of_part(self.part, &record.key, &record.value) else { return Ok(()) };
-        // Saves the allocation of an error for each plain key. An id is in a header, or after the
-        // byte 0.
-        if bytes.first() != Some(&0)
-            && record.headers.is_empty()
-            && self.has_subject.get(&record.topic) == Some(&false)
-        {
+
+        // A schema id is in a header, or after the byte 0. Skipping records without one saves the
+        // allocation of an error for each plain key.
+        let may_have_schema_id = bytes.first() == Some(&0) || !record.headers.is_empty();
+        if !may_have_schema_id && self.has_subject.get(&record.topic) == Some(&false) {
             return Ok(());
         }
+
         let error = match self.decoder.decode(record, self.part, &mut out.json).await {
             Ok(schema) => {
                 out.schema_id = schema.id;
@@ -173,6 +182,7 @@ impl PartDecoder {
             }
             Err(error) => error,
         };
+
         out.json.clear();
         // List the errors that are the record's fault explicitly, so that any new kind of error
         // stops the command.
@@ -183,6 +193,7 @@ impl PartDecoder {
             ErrorKind::InvalidSchema | ErrorKind::Unsupported => false,
             _ => return Err(error),
         };
+
         if !may_be_plain || self.expects_schema(&record.topic).await? {
             out.error = Some(error.to_string());
         }
@@ -195,18 +206,21 @@ impl PartDecoder {
         if let Some(known) = self.has_subject.get(topic) {
             return Ok(*known);
         }
+
         let subject = format!("{topic}-{}", of_part(self.part, "key", "value"));
         let exists = match has_subject(registry, &subject).await {
             // The login may have permissions only for the subjects that exist.
             Err(error) if error.kind() == ErrorKind::Denied && self.part == Part::Key => false,
             exists => exists?,
         };
+
         if !exists && self.part == Part::Value {
             say(&format!(
                 "the registry has no subject {subject}: values without a schema are printed \
                  unchanged"
             ));
         }
+
         self.has_subject.insert(Arc::clone(topic), exists);
         Ok(exists)
     }
@@ -224,6 +238,7 @@ async fn retry_while_down<T>(
                 if failed_at.get_or_insert_with(Instant::now).elapsed() >= timeout {
                     return Err(error);
                 }
+
                 if is_first {
                     say(&format!(
                         "{error}; waiting for it up to {timeout:?} (--registry-wait), or until \

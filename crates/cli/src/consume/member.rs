@@ -49,30 +49,34 @@ pub(super) async fn consume(
         .is_none_or(|value| !value.eq_ignore_ascii_case("false"));
     let millis =
         setting(global, args, "auto.commit.interval.ms").and_then(|millis| millis.parse().ok());
+
+    // Whether a partition without a committed offset may start after the beginning of its log.
+    let skips_old_records = match args.offset {
+        Some(start) => !matches!(start, StartAt::Beginning),
+        None => setting(global, args, "auto.offset.reset").is_some_and(|reset| reset != "earliest"),
+    };
     let member = Member {
         progress: Arc::default(),
         start: args.offset.filter(|start| !matches!(start, StartAt::Beginning | StartAt::End)),
         until: args.until,
         commit_interval: commits.then(|| millis.map_or(COMMIT_INTERVAL, Duration::from_millis)),
-        commits_start: commits
-            && match args.offset {
-                Some(start) => !matches!(start, StartAt::Beginning),
-                None => setting(global, args, "auto.offset.reset")
-                    .is_some_and(|reset| reset != "earliest"),
-            },
+        commits_start: commits && skips_old_records,
         is_verbose: global.verbose,
     };
+
     if args.exits_at_end() {
         tokio::select! {
             checked = check_topics(cluster, args) => checked?,
             () = stop.asked(1) => return Ok(Outcome::Done),
         }
     }
+
     let mut consumer = subscribe(cluster, group, args, member.clone())?;
     let read = tokio::select! {
         read = member.read(&mut consumer, printer, args.exits_at_end()) => read,
         () = stop.asked(1) => Ok(()),
     };
+
     // This revokes the partitions, and the listener commits.
     let closed = consumer.close(CLOSE_TIMEOUT).await;
     read?;
@@ -88,8 +92,13 @@ fn subscribe(
 ) -> anyhow::Result<GroupConsumer> {
     let mut defaults =
         vec![("auto.offset.reset", "earliest"), ("allow.auto.create.topics", "false")];
-    defaults.extend(args.exits_at_end().then_some(client::MISSING_TOPIC_TIMEOUT));
-    defaults.extend(args.pattern.is_some().then_some(PATTERN_METADATA_AGE));
+    if args.exits_at_end() {
+        defaults.push(client::MISSING_TOPIC_TIMEOUT);
+    }
+    if args.pattern.is_some() {
+        defaults.push(PATTERN_METADATA_AGE);
+    }
+
     let mut overrides = args.properties.properties.clone();
     overrides
         .extend([Property::new("group.id", group), Property::new("enable.auto.commit", "false")]);
@@ -98,16 +107,18 @@ fn subscribe(
         Some(StartAt::End) => overrides.push(Property::new("auto.offset.reset", "latest")),
         _ => {}
     }
+
     let mut consumer = client::group_consumer(cluster, &defaults, &overrides, member)?;
     // A member changes the offsets of its group.
     cluster.announce();
-    match &args.pattern {
+
+    let subscribed = match &args.pattern {
         Some(pattern) => {
             Pattern::new(pattern).and_then(|pattern| consumer.subscribe_pattern(pattern))
         }
         None => consumer.subscribe(args.topics()),
-    }
-    .map_err(usage_error)?;
+    };
+    subscribed.map_err(usage_error)?;
     Ok(consumer)
 }
 
@@ -164,16 +175,17 @@ impl Member {
         let control = consumer.control();
         let mut checked_at = Instant::now();
         let mut committed_at = Instant::now();
+
         while !printer.is_done() {
             let polled = self.poll(consumer).await;
-            // The partitions would start at auto.offset.reset instead, and a commit would keep that
-            // start.
-            self.progress
-                .lock()
-                .start_error
-                .take()
-                .map_or(Ok(()), Err)
-                .context("cannot look up the start offset for -o")?;
+
+            // If -o has failed, the partitions would start at auto.offset.reset instead, and a
+            // commit would keep that start.
+            let start_error = self.progress.lock().start_error.take();
+            if let Some(error) = start_error {
+                return Err(error).context("cannot look up the start offset for -o");
+            }
+
             match polled {
                 Some(Ok(Some(records))) => {
                     let partition =
@@ -184,6 +196,7 @@ impl Member {
                         // An error means that the member has lost the partition.
                         let _ = control.pause(&partition);
                     }
+
                     let on_written = |next_offset| {
                         if self.commit_interval.is_some() {
                             self.progress.lock().uncommitted.insert(partition.clone(), next_offset);
@@ -196,10 +209,12 @@ impl Member {
                 None if exits_at_end => self.end_at_log_ends(consumer).await.or_else(tolerate)?,
                 None => {}
             }
+
             if self.commit_interval.is_some_and(|interval| committed_at.elapsed() >= interval) {
                 self.commit(&control).await.or_else(tolerate)?;
                 committed_at = Instant::now();
             }
+
             if checked_at.elapsed() >= CHECK_INTERVAL {
                 if exits_at_end && self.progress.lock().is_at_end(&control) {
                     break;
@@ -270,16 +285,23 @@ impl Member {
         control: &GroupControl,
         partitions: &[TopicPartition],
     ) -> milena::Result<()> {
-        let Some(start) = self.start.filter(|_| !partitions.is_empty()) else { return Ok(()) };
+        let Some(start) = self.start else { return Ok(()) };
+        if partitions.is_empty() {
+            return Ok(());
+        }
+
         let committed = control.committed(partitions.iter().cloned()).await?;
-        partitions
-            .iter()
-            .filter(|partition| !committed.contains_key(partition))
-            .try_for_each(|partition| control.seek(partition, start))
+        for partition in partitions {
+            if !committed.contains_key(partition) {
+                control.seek(partition, start)?;
+            }
+        }
+        Ok(())
     }
 
     fn release(&self, event: &str, partitions: &[TopicPartition]) {
         self.end_event(event, partitions);
+
         let mut progress = self.progress.lock();
         progress.assigned_at = None;
         for partition in partitions {
@@ -305,11 +327,13 @@ impl RebalanceListener for Member {
     ) -> milena::Result<()> {
         self.progress.lock().is_in_listener = true;
         let sought = self.seek_to_start(control, partitions).await;
+
         if let Err(error) = &sought {
             self.progress.lock().start_error = Some(error.clone());
         } else if self.commits_start {
             self.progress.lock().unread.extend(partitions.iter().cloned());
         }
+
         self.progress
             .lock()
             .ends
@@ -361,6 +385,7 @@ impl MemberProgress {
     }
 
     fn offsets_to_commit(&mut self, control: &GroupControl) -> BTreeMap<TopicPartition, i64> {
+        // The position of an unread partition is its start, as soon as the consumer knows it.
         self.unread.retain(|partition| {
             let start = control.position(partition);
             self.uncommitted.extend(start.map(|start| (partition.clone(), start)));
@@ -371,13 +396,16 @@ impl MemberProgress {
 
     /// Returns the positions of the partitions that have no lag, but have not reached their ends.
     fn positions_before_lost_ends(&self, control: &GroupControl) -> Offsets {
-        let without_lag =
-            self.ends.iter().filter(|(partition, _)| control.lag(partition) == Some(0));
-        let positions = without_lag.filter_map(|(partition, end)| {
-            let position = control.position(partition)?;
-            (position < (*end)?).then(|| (partition.clone(), position))
-        });
-        positions.collect()
+        let mut positions = Offsets::new();
+        for (partition, end) in &self.ends {
+            if control.lag(partition) == Some(0)
+                && let Some(position) = control.position(partition)
+                && end.is_some_and(|end| position < end)
+            {
+                positions.insert(partition.clone(), position);
+            }
+        }
+        positions
     }
 
     fn is_at_end(&mut self, control: &GroupControl) -> bool {
@@ -389,12 +417,19 @@ impl MemberProgress {
             }
             return has_timed_out;
         }
+
         let mut is_at_end = true;
         for (partition, end) in &mut self.ends {
             let position = control.position(partition);
-            *end = end.or_else(|| Some(position? + control.lag(partition)?));
-            let mut ends = end.iter().chain(self.limits.get(partition));
-            is_at_end &= ends.any(|end| position >= Some(*end));
+            if end.is_none()
+                && let Some(position) = position
+            {
+                *end = control.lag(partition).map(|lag| position + lag);
+            }
+
+            let has_reached = |offset: &i64| position >= Some(*offset);
+            is_at_end &= end.as_ref().is_some_and(has_reached)
+                || self.limits.get(partition).is_some_and(has_reached);
         }
         is_at_end
     }
@@ -408,6 +443,7 @@ pub(super) fn tolerate(error: milena::Error) -> milena::Result<()> {
     if !is_temporary {
         return Err(error);
     }
+
     say(&for_command(&error));
     Ok(())
 }

@@ -29,43 +29,8 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         .as_deref()
         .or_else(|| setting(global, args, "group.id"))
         .filter(|group| !group.is_empty());
-    match group {
-        _ if args.share_group.is_some() => {
-            if !matches!(args.offset, None | Some(StartAt::Beginning | StartAt::End)) {
-                return Err(usage_error(
-                    "a share group takes only -o beginning or -o end: use `milena groups reset`",
-                ));
-            }
-        }
-        Some(group) if !args.partitions.is_empty() => {
-            return Err(usage_error(format!(
-                "group {group} assigns the partitions: omit -p, or consume without a group with \
-                 -g ''"
-            )));
-        }
-        Some(group) if args.group.is_none() => {
-            global.settings.warn_of_shared_id(
-                "group.id",
-                group,
-                "its other members skip these records; -g '' joins no group",
-            );
-        }
-        None if args.pattern.is_some() => {
-            return Err(usage_error("--pattern needs a group: add -g GROUP"));
-        }
-        None => {
-            if let Some(key) = args
-                .properties
-                .properties
-                .iter()
-                .map(|setting| &setting.key)
-                .find(|key| needs_group(key))
-            {
-                return Err(usage_error(format!("`{key}` needs a group: add -g GROUP")));
-            }
-        }
-        Some(_) => {}
-    }
+    check_group_options(global, args, group)?;
+
     let mut decoder = RecordDecoder::new(global, args, format.as_ref()).await?;
     if let Some(reason) = Cluster::without_data(global) {
         bail!(
@@ -73,17 +38,22 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
             args.pattern.clone().unwrap_or_else(|| args.topics().join(", "))
         );
     }
+
     let stop = Stop::listen_with(os::stdout_closed())?;
     let lent = decoder.as_mut();
     let outcome = Cluster::with(global, async |cluster| {
         let printer = Printer::new(format, lent, args.count, stop.clone());
         match (&args.share_group, group) {
             (Some(group), _) => tokio::select! {
-                outcome = Box::pin(share_member::consume(cluster, group, args, printer, &stop)) => outcome,
+                outcome = Box::pin(share_member::consume(cluster, group, args, printer, &stop)) => {
+                    outcome
+                }
                 () = stop.asked(2) => Ok(Outcome::Interrupted),
             },
             (None, Some(group)) => tokio::select! {
-                outcome = Box::pin(member::consume(global, cluster, group, args, printer, &stop)) => outcome,
+                outcome = Box::pin(
+                    member::consume(global, cluster, group, args, printer, &stop)
+                ) => outcome,
                 // After the first signal, the member commits and leaves its group.
                 () = stop.asked(2) => Ok(Outcome::Interrupted),
             },
@@ -95,10 +65,54 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         }
     })
     .await;
+
     let has_failures = decoder.is_some_and(|decoder| decoder.report_failures());
-    outcome.map(
-        |outcome| if has_failures && outcome == Outcome::Done { Outcome::Failed } else { outcome },
-    )
+    match outcome? {
+        Outcome::Done if has_failures => Ok(Outcome::Failed),
+        outcome => Ok(outcome),
+    }
+}
+
+/// Checks that the options fit the way of reading: in a share group, in `group`, or alone.
+fn check_group_options(
+    global: &Global,
+    args: &ConsumeArgs,
+    group: Option<&str>,
+) -> anyhow::Result<()> {
+    if args.share_group.is_some() {
+        if !matches!(args.offset, None | Some(StartAt::Beginning | StartAt::End)) {
+            return Err(usage_error(
+                "a share group takes only -o beginning or -o end: use `milena groups reset`",
+            ));
+        }
+        return Ok(());
+    }
+
+    if let Some(group) = group {
+        if !args.partitions.is_empty() {
+            return Err(usage_error(format!(
+                "group {group} assigns the partitions: omit -p, or consume without a group with \
+                 -g ''"
+            )));
+        }
+        if args.group.is_none() {
+            global.settings.warn_of_shared_id(
+                "group.id",
+                group,
+                "its other members skip these records; -g '' joins no group",
+            );
+        }
+        return Ok(());
+    }
+
+    if args.pattern.is_some() {
+        return Err(usage_error("--pattern needs a group: add -g GROUP"));
+    }
+    let mut keys = args.properties.properties.iter().map(|setting| &setting.key);
+    if let Some(key) = keys.find(|key| needs_group(key)) {
+        return Err(usage_error(format!("`{key}` needs a group: add -g GROUP")));
+    }
+    Ok(())
 }
 
 /// Returns the value of a setting in `-X` or `-F`.

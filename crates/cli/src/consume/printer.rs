@@ -43,6 +43,7 @@ impl<'a> Printer<'a> {
             // No message: standard error may be the same pipe.
             process::exit(130);
         });
+
         Self {
             format,
             decoder,
@@ -77,10 +78,13 @@ impl<'a> Printer<'a> {
                 next_offset = record.offset;
                 break;
             }
-            is_open = (self.decoder.is_none()
-                || self.decode(&record, || on_written(record.offset)).await?)
-                && self.write(&record)?;
+
+            if self.decoder.is_some() {
+                is_open = self.decode(&record, || on_written(record.offset)).await?;
+            }
+            is_open = is_open && self.write(&record)?;
         }
+
         if self.flush(is_open)? {
             on_written(next_offset);
         }
@@ -93,6 +97,7 @@ impl<'a> Printer<'a> {
             &records[..records.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX))];
         let registry_timeout =
             self.decoder().map(|decoder| decoder.registry_timeout).unwrap_or_default();
+
         let mut accepted = 0;
         let mut is_open = true;
         for (index, record) in wanted.iter().enumerate() {
@@ -105,6 +110,7 @@ impl<'a> Printer<'a> {
             };
             is_open = is_open && self.decode(record, before_wait).await? && self.write(record)?;
         }
+
         if self.flush(is_open)? {
             wanted[accepted..].iter().for_each(ShareRecord::accept);
         }
@@ -121,15 +127,19 @@ impl<'a> Printer<'a> {
         before_wait: impl FnOnce(),
     ) -> anyhow::Result<bool> {
         let Some(decoder) = &mut self.decoder else { return Ok(true) };
+
+        // Poll once, to find out whether decoding has to wait.
         let mut decode = pin!(decoder.decode(record, &mut self.decoded));
         let first_try = poll_fn(|context| Poll::Ready(decode.as_mut().poll(context))).await;
         if matches!(first_try, Poll::Ready(Ok(()))) {
             return Ok(true);
         }
+
         if !self.sink.flush()? {
             return Ok(false);
         }
         before_wait();
+
         match first_try {
             Poll::Ready(result) => result?,
             Poll::Pending => decode.await?,

@@ -51,6 +51,7 @@ pub(super) async fn consume(
             () = stop.asked(1) => return Ok(Outcome::Done),
         }
     }
+
     let registry_timeout = printer.decoder().map(|decoder| decoder.registry_timeout);
     let mut consumer = subscribe(cluster, group, args, registry_timeout)?;
     let admin = client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?;
@@ -61,6 +62,7 @@ pub(super) async fn consume(
         read = member.read(&mut consumer, printer) => read,
         () = stop.asked(1) => Ok(()),
     };
+
     let closed = consumer.close(CLOSE_TIMEOUT).await;
     read?;
     closed?;
@@ -75,21 +77,27 @@ fn subscribe(
 ) -> anyhow::Result<ShareConsumer> {
     // Fetch no more than requested, because a record that is locked but not printed loses one of
     // its delivery attempts.
+    let mut defaults = Vec::new();
     let limit = args.count.map(|count| count.clamp(1, POLL_RECORDS_MAX).to_string());
-    let defaults = limit.iter().flat_map(|limit| {
-        [("share.acquire.mode", "record_limit"), ("max.poll.records", limit.as_str())]
-    });
+    if let Some(limit) = &limit {
+        defaults.push(("share.acquire.mode", "record_limit"));
+        defaults.push(("max.poll.records", limit.as_str()));
+    }
+
     // Extend the poll interval, because the member does not poll while it waits for the registry.
     let interval = registry_timeout
         .map(|timeout| (timeout + POLL_INTERVAL_MAX).as_millis().min(i32::MAX as u128).to_string());
-    let defaults =
-        defaults.chain(interval.as_deref().map(|interval| ("max.poll.interval.ms", interval)));
+    if let Some(interval) = &interval {
+        defaults.push(("max.poll.interval.ms", interval.as_str()));
+    }
+
     let mut overrides = args.properties.properties.clone();
     overrides.extend([
         Property::new("group.id", group),
         Property::new("share.acknowledgement.mode", "explicit"),
     ]);
-    let mut consumer = client::share_consumer(cluster, &defaults.collect::<Vec<_>>(), &overrides)?;
+
+    let mut consumer = client::share_consumer(cluster, &defaults, &overrides)?;
     consumer.subscribe(args.topics()).map_err(usage_error)?;
     Ok(consumer)
 }
@@ -108,6 +116,7 @@ impl ShareMember<'_> {
     ) -> anyhow::Result<()> {
         let ends = if self.args.exits_at_end() { Some(self.end_offsets().await?) } else { None };
         self.prepare_start().await?;
+
         let mut checked_at = Instant::now();
         let mut printed_at = Instant::now();
         while !printer.is_done() {
@@ -120,6 +129,7 @@ impl ShareMember<'_> {
                 }
                 checked_at = Instant::now();
             }
+
             match timeout(CHECK_INTERVAL, consumer.poll()).await {
                 Ok(Ok(Some(records))) => {
                     printer.print_shared(&records).await?;
@@ -141,6 +151,7 @@ impl ShareMember<'_> {
             admin.describe_share_groups([group]).await.and_then(milena::admin::PerItem::one)
         };
         let described = timeout(DESCRIBE_TIMEOUT, describing).await;
+
         let topics = args.topics().join(" -t ");
         let advice = format!(
             "to read all records, stop its members and run `milena groups reset {group} -t \
@@ -163,6 +174,7 @@ impl ShareMember<'_> {
             }
             _ => {}
         }
+
         let Some(start) = args.offset else { return Ok(()) };
         let reset = if start == StartAt::Beginning { "earliest" } else { "latest" };
         let change = ConfigAlteration::new(ConfigResource::Group((*group).to_owned()))
@@ -181,6 +193,7 @@ impl ShareMember<'_> {
             .map(|topic| TopicSelector { topic: topic.clone(), partitions: None });
         let partitions = select_partitions(&self.admin, &topics.collect::<Vec<_>>()).await?;
         let logs = log_ranges(&self.admin, &partitions).await?;
+
         Ok(partitions
             .into_iter()
             .zip(logs)
@@ -193,11 +206,11 @@ impl ShareMember<'_> {
     async fn is_at_end(&self, ends: &Offsets, printed_at: Instant) -> milena::Result<bool> {
         let starts = self.admin.list_share_group_offsets([self.group]).await?.one()?;
         let is_idle = printed_at.elapsed() >= IDLE_TIMEOUT;
-        let is_at_end = ends.iter().all(|(partition, end)| {
-            starts
-                .get(partition)
-                .map_or(is_idle, |start| start.start_offset >= *end || start.lag == Some(0))
+        let is_at_end = ends.iter().all(|(partition, end)| match starts.get(partition) {
+            Some(start) => start.start_offset >= *end || start.lag == Some(0),
+            None => is_idle,
         });
+
         let unknown: Vec<_> =
             ends.keys().filter(|partition| !starts.contains_key(*partition)).cloned().collect();
         if is_at_end && !unknown.is_empty() {

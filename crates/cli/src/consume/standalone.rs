@@ -29,27 +29,17 @@ pub(super) async fn consume(
     let defaults = args.exits_at_end().then_some(client::MISSING_TOPIC_TIMEOUT);
     let mut consumer = client::consumer(cluster, defaults.as_slice(), &args.properties.properties)?;
     let starts = starts(&consumer, args).await?;
+
     // The partitions that are still being read, with the offsets at which to stop.
-    let mut ends = if args.exits_at_end() {
-        consumer
-            .offsets_for(starts.keys().map(|partition| (partition.clone(), StartAt::End)))
-            .await?
-    } else {
-        starts.keys().map(|partition| (partition.clone(), i64::MAX)).collect()
-    };
-    if let Some(until) = args.until {
-        let limits =
-            consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), until))).await?;
-        for ((end, limit), start) in ends.values_mut().zip(limits.values()).zip(starts.values()) {
-            *end = (*end).min(*limit.max(start));
-        }
-    }
+    let mut ends = ends(&consumer, args, &starts).await?;
+
     // Skip the partitions with nothing to read. One whose requested offset is beyond its end stays,
     // so that its error is reported.
     ends.retain(|partition, end| starts.get(partition) != Some(end));
     consumer.assign(
         ends.keys().map(|partition| (partition.clone(), StartAt::Offset(starts[partition]))),
     )?;
+
     let mut outcome = Outcome::Done;
     while !printer.is_done() && !ends.is_empty() {
         let Ok(polled) = timeout(IDLE_TIMEOUT, consumer.poll()).await else {
@@ -58,6 +48,7 @@ pub(super) async fn consume(
             }
             continue;
         };
+
         match polled {
             Ok(Some(records)) => {
                 let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
@@ -70,11 +61,13 @@ pub(super) async fn consume(
             }
             Ok(None) => break,
             Err(error) => {
-                let failed = error
-                    .topic()
-                    .zip(error.partition())
-                    .filter(|_| error.kind() != ErrorKind::UnknownTopic);
-                let Some((topic, partition)) = failed else { return Err(error.into()) };
+                let (Some(topic), Some(partition)) = (error.topic(), error.partition()) else {
+                    return Err(error.into());
+                };
+                if error.kind() == ErrorKind::UnknownTopic {
+                    return Err(error.into());
+                }
+
                 // Continue with the other partitions.
                 say(&for_command(&error));
                 ends.remove(&TopicPartition::new(topic, partition));
@@ -82,6 +75,7 @@ pub(super) async fn consume(
             }
         }
     }
+
     consumer.close().await;
     Ok(outcome)
 }
@@ -93,12 +87,37 @@ async fn end_at_log_ends(consumer: &Consumer, ends: &mut Offsets) -> milena::Res
     let positions: Offsets = without_lag
         .filter_map(|partition| Some((partition.clone(), control.position(partition)?)))
         .collect();
+
     let ended = at_log_end(positions, async |wanted| consumer.offsets_for(wanted).await).await?;
     for partition in ended.keys() {
         ends.remove(partition);
         control.pause(partition)?;
     }
     Ok(())
+}
+
+/// The offsets to stop at, by partition. Without `-e` and `--until`, they are never reached.
+async fn ends(
+    consumer: &Consumer,
+    args: &ConsumeArgs,
+    starts: &Offsets,
+) -> milena::Result<Offsets> {
+    let mut ends = if args.exits_at_end() {
+        consumer
+            .offsets_for(starts.keys().map(|partition| (partition.clone(), StartAt::End)))
+            .await?
+    } else {
+        starts.keys().map(|partition| (partition.clone(), i64::MAX)).collect()
+    };
+
+    if let Some(until) = args.until {
+        let limits =
+            consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), until))).await?;
+        for ((end, limit), start) in ends.values_mut().zip(limits.values()).zip(starts.values()) {
+            *end = (*end).min(*limit.max(start));
+        }
+    }
+    Ok(ends)
 }
 
 /// The offsets to start from, by partition.
@@ -119,8 +138,10 @@ async fn starts(
                 known.len()
             );
         }
+
         let ids = if args.partitions.is_empty() { &known } else { &args.partitions };
         wanted.extend(ids.iter().map(|id| (TopicPartition::new(topic.as_str(), *id), start)));
     }
+
     Ok(consumer.offsets_for(wanted).await?)
 }
