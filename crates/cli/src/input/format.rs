@@ -66,6 +66,7 @@ impl LineFormat {
                 return json::parse_with_schemas(line, *key, *value).map_err(explain);
             }
         };
+
         let (key, value) = key.split(line).map_err(explain)?;
         let is_null = |bytes: &Cow<'_, [u8]>| null.as_deref().is_some_and(|null| **bytes == *null);
         Ok(LineRecord {

@@ -18,14 +18,17 @@ use super::{LineError, LineHeader, LineRecord};
 /// The object is not a record, or has an unknown field.
 pub(super) fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
     let record: JsonRecord<'_, Bytes<'_>> = serde_json::from_slice(line).map_err(|error| {
+        // A part that was decoded with a schema is usually not a string, so parsing fails before
+        // its encoding is known.
         let is_decoded = |name: &&str| {
             memchr::memmem::find(line, format!("\"{name}_encoding\":\"json\"").as_bytes()).is_some()
         };
-        ["payload", "key"]
-            .into_iter()
-            .find(is_decoded)
-            .map_or(LineError::NotRecord(error), LineError::NeedsSchema)
+        match ["payload", "key"].into_iter().find(is_decoded) {
+            Some(part) => LineError::NeedsSchema(part),
+            None => LineError::NotRecord(error),
+        }
     })?;
+
     record.convert(|what, bytes, encoding| {
         bytes.map(|bytes| bytes.decode(what, encoding)).transpose()
     })
@@ -42,6 +45,7 @@ pub(super) fn parse_with_schemas(
 ) -> Result<LineRecord<'_>, LineError> {
     let record: JsonRecord<'_, &RawValue> =
         serde_json::from_slice(line).map_err(LineError::NotRecord)?;
+
     record.convert(|what, json, encoding| {
         let has_schema = if what == "key" { key } else { value };
         match (json.map(RawValue::get), encoding) {
@@ -81,6 +85,7 @@ impl<'a, T> JsonRecord<'a, T> {
                 header.value.map(|value| value.decode("a header's value", header.value_encoding));
             Ok(LineHeader { key: text(key)?, value: value.transpose()? })
         });
+
         Ok(LineRecord {
             headers: headers.collect::<Result<_, _>>()?,
             key: part("key", self.key, self.key_encoding)?,

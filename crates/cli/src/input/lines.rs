@@ -66,6 +66,7 @@ impl<'a> Iterator for Lines<'a> {
         if self.rest.is_empty() {
             return None;
         }
+
         let number = self.line;
         self.line += 1;
         let line = match memchr::memchr(b'\n', self.rest) {
@@ -94,24 +95,30 @@ impl<R: Read> ChunkReader<R> {
         if self.at_end {
             return Ok(None);
         }
+
+        // Begin with the incomplete line that the last chunk has left over.
         let mut filled = self.carry.len();
         if buffer.len() < filled + CHUNK {
             buffer.resize(filled + CHUNK, 0);
         }
         buffer[..filled].copy_from_slice(&self.carry);
         self.carry.clear();
+
         loop {
             let read = self.read(&mut buffer[filled..])?;
             if read == 0 {
                 self.at_end = true;
                 return Ok((filled > 0).then(|| self.cut(buffer, filled)));
             }
+
             let end = filled + read;
             if let Some(newline) = memchr::memrchr(b'\n', &buffer[filled..end]) {
                 let len = filled + newline + 1;
                 self.carry.extend_from_slice(&buffer[len..end]);
                 return Ok(Some(self.cut(buffer, len)));
             }
+
+            // No line is complete yet, so read on.
             filled = end;
             if filled > MAX_LINE {
                 let text = format!("line {} is longer than {MAX_LINE} bytes", self.line);

@@ -44,8 +44,11 @@ pub(crate) enum LineError {
          number or boolean"
     )]
     KeyNotScalar(String),
-    #[error("not a record in the format of `milena consume --json` ({}); to send JSON as values, \
-        omit --json", reason(.0))]
+    #[error(
+        "not a record in the format of `milena consume --json` ({}); to send JSON as values, omit \
+         --json",
+        reason(.0)
+    )]
     NotRecord(serde_json::Error),
     #[error("{what} is not valid base64: {error}")]
     NotBase64 { what: &'static str, error: base64::DecodeError },

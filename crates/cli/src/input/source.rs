@@ -39,6 +39,7 @@ impl Source {
         if path == Path::new("-") {
             return Ok(Self { name: STDIN.to_owned(), input: Box::new(io::stdin()), size: None });
         }
+
         let name = path.display().to_string();
         let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
         let about = file.metadata().with_context(|| format!("cannot read {name}"))?;
@@ -48,6 +49,7 @@ impl Source {
                  input"
             );
         }
+
         let size = about.is_file().then_some(about.len());
         Ok(Self { name, input: Box::new(file), size })
     }
@@ -76,19 +78,19 @@ impl Source {
         let (filled, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let (used, mut buffers) = mpsc::channel::<Vec<u8>>(CHUNKS_AHEAD);
         let mut reader = ChunkReader::new(self.input);
+
         thread::Builder::new().name("milena-input".to_owned()).spawn(move || {
             loop {
                 let buffer = buffers.try_recv().unwrap_or_default();
-                let (item, last) = match reader.next_chunk(buffer) {
-                    Ok(Some(chunk)) => (Ok(chunk), false),
-                    Ok(None) => return,
-                    Err(error) => (Err(error), true),
-                };
-                if filled.blocking_send(item).is_err() || last {
+                let Some(chunk) = reader.next_chunk(buffer).transpose() else { return };
+
+                let has_failed = chunk.is_err();
+                if filled.blocking_send(chunk).is_err() || has_failed {
                     return;
                 }
             }
         })?;
+
         Ok(SourceChunks { chunks, used })
     }
 }

@@ -29,6 +29,7 @@ impl RecordEncoder {
             .or_embedded(global)
             .await?;
         let registry = if args.schemas.is_all_raw() { None } else { settings.client()? };
+
         let value = encoder(args, &settings, registry.as_ref(), Part::Value).await?;
         let key = encoder(args, &settings, registry.as_ref(), Part::Key).await?;
         Ok(Self::with_encoders(key, value))
@@ -57,11 +58,13 @@ impl RecordEncoder {
     ) -> Result<KeyAndValue<'a>, LineError> {
         let mut key = record.key.as_deref();
         let mut value = record.value.as_deref();
+
         if let (Some(encoder), Some(text)) = (&self.key, key) {
             encode_key(encoder, text, &mut self.quoted_key, &mut self.key_bytes)
                 .map_err(|error| LineError::DoesNotFit { what: "key", error })?;
             key = Some(&self.key_bytes);
         }
+
         if let (Some(encoder), Some(json)) = (&self.value, value) {
             self.value_bytes.clear();
             encoder.encode(json, &mut self.value_bytes).map_err(|error| {
@@ -90,6 +93,7 @@ fn encode_key(
         }
         _ => {}
     }
+
     out.clear();
     quoted.clear();
     match str::from_utf8(text).map(|text| serde_json::to_writer(&mut *quoted, text)) {
@@ -108,13 +112,16 @@ async fn encoder(
     if args.schemas.is_raw(part) {
         return Ok(None);
     }
+
     let name = of_part(part, "key", "value");
     let named_subject = args.subjects.subject(part);
     let version = args.subjects.version(part);
     let message = args.schemas.message(part);
     let local = args.schemas.file(part).map(|file| args.schemas.includes.read(file)).transpose()?;
+
     let Some(registry) = registry else {
-        if named_subject.is_some() || version.is_some() || message.is_some() && local.is_none() {
+        let has_message_without_file = message.is_some() && local.is_none();
+        if named_subject.is_some() || version.is_some() || has_message_without_file {
             return Err(usage_error(format!(
                 "the options for the {name}'s schema need --schema-registry URL"
             )));
@@ -123,6 +130,7 @@ async fn encoder(
             .map(|schema| JsonEncoder::local(schema, message).map_err(usage_error))
             .transpose();
     };
+
     let strategy = settings.get(&format!("{name}.subject.name.strategy"));
     let is_by_topic = strategy.is_none_or(|strategy| !strategy.to_lowercase().contains("record"));
     let has_keys = args.line_format().has_keys();
@@ -135,6 +143,7 @@ async fn encoder(
              add --{name}-subject SUBJECT, or --raw={name}"
         )));
     }
+
     let subject = named_subject.map_or_else(|| format!("{}-{name}", args.topic()), str::to_owned);
     let version = match local {
         Some(local) => register(registry, settings, &subject, &local).await?,
@@ -157,6 +166,7 @@ async fn encoder(
             return Ok(None);
         }
     };
+
     Ok(Some(JsonEncoder::for_subject(registry, &subject, version, message).await?))
 }
 
@@ -173,6 +183,7 @@ async fn register(
     if registers {
         registry.register(subject, &schema).await?;
     }
+
     match registry.look_up(subject, &schema).await {
         Err(error) if !registers && error.kind() == ErrorKind::NotFound => {
             bail!("{error}; with {AUTO_REGISTER}=false, run `milena schemas register` first")

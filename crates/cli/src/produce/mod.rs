@@ -10,7 +10,7 @@ mod topic_creation;
 mod totals;
 mod transactions;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub(crate) use self::encoder::RecordEncoder;
 use self::input_end::InputEnd;
@@ -21,7 +21,7 @@ use self::transactions::CommitTotals;
 use crate::args::{Global, ProduceArgs};
 use crate::cluster::Cluster;
 use crate::input::Source;
-use crate::output::Sink;
+use crate::output::print;
 use crate::signals::Stop;
 use crate::silence::report_missing_topic;
 use crate::{Outcome, client, say, usage_error};
@@ -36,10 +36,12 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
         encoder = Box::pin(RecordEncoder::new(global, args)) => encoder?,
         () = stop.asked(1) => return Ok(Outcome::Interrupted),
     };
+
     let cluster = Cluster::connect(global).await?;
     if source.is_typed() {
         say("one record per line; Ctrl-D ends the input");
     }
+
     let started = Instant::now();
     let outcome = cluster
         .early_exit
@@ -48,35 +50,44 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     let took = started.elapsed();
     let to = format!("topic {} on {cluster}", args.topic());
     let closed = cluster.close().await;
+
     let end = outcome?;
     // If nothing was sent, the error is enough.
     if end.error.is_none() || end.totals.records() > 0 {
-        let mut out = Sink::stdout();
-        let report = match &end.commits {
-            // Leave out the totals, which would include the aborted records.
-            Some(commits) if end.error.is_some() || end.interrupted => commits.report(false),
-            Some(commits) => commits.report(true) + &end.totals.report(&to, took),
-            None => end.totals.report(&to, took),
-        };
-        out.print(|out| std::io::Write::write_all(out, report.as_bytes()))?;
-        out.flush()?;
+        print_report(&end, &to, took)?;
     }
+
     // Do not list the failures of a transaction, where one error fails all records.
     if end.commits.is_none() {
         for line in end.totals.failures() {
             say(&line);
         }
     }
+
     if let Some(error) = end.error {
         return Err(error);
     }
     closed?;
-    Ok(match (end.totals.records_failed(), end.interrupted) {
-        (_, true) if end.commits.is_some() => Outcome::Interrupted,
-        (0, false) => Outcome::Done,
-        (0, true) => Outcome::Interrupted,
-        _ => Outcome::Failed,
+
+    // An interrupted transaction is aborted, so its failed records are no failure of the command.
+    let is_aborted = end.interrupted && end.commits.is_some();
+    Ok(if end.totals.records_failed() > 0 && !is_aborted {
+        Outcome::Failed
+    } else if end.interrupted {
+        Outcome::Interrupted
+    } else {
+        Outcome::Done
     })
+}
+
+fn print_report(end: &End, to: &str, took: Duration) -> anyhow::Result<()> {
+    let report = match &end.commits {
+        // Leave out the totals, which would include the aborted records.
+        Some(commits) if end.error.is_some() || end.interrupted => commits.report(false),
+        Some(commits) => commits.report(true) + &end.totals.report(to, took),
+        None => end.totals.report(to, took),
+    };
+    print(&report).map(drop)
 }
 
 async fn send(
@@ -95,6 +106,7 @@ async fn send(
         report_missing_topic(producer.metadata(), args.topic().to_owned());
         return Ok(pipeline.run(producer, LineInput::new(source, input_end)?).await);
     };
+
     cluster.settings().warn_of_shared_id(
         "transactional.id",
         id,
@@ -103,19 +115,24 @@ async fn send(
     // This client also reports an unreachable cluster while the producer starts.
     let admin = client::admin_of_producer(cluster, &settings)?;
     cluster.announce();
+
     let producer = tokio::select! {
         producer = client::transactional_producer(cluster, &settings) => producer?,
         () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::StopReason::Interrupted))),
     };
     report_missing_topic(producer.metadata(), args.topic().to_owned());
+
     let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);
     let limits = LineLimits { lines: args.transaction_size, time };
     let end = pipeline.run_transactions(producer, LineInput::new(source, input_end)?, limits).await;
+
     if end.commits.as_ref().is_none_or(|commits| commits.records == 0) {
         return Ok(end);
     }
+
+    let markers = transactions::wait_for_markers(&admin, id);
     tokio::select! {
-        _ = tokio::time::timeout(pipeline::FLUSH_LIMIT, transactions::wait_for_markers(&admin, id)) => {}
+        _ = tokio::time::timeout(pipeline::FLUSH_LIMIT, markers) => {}
         () = stop.asked(2) => {}
     }
     Ok(end)

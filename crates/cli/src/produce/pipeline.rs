@@ -85,10 +85,16 @@ pub(super) struct LineLimits {
 pub(super) struct LineInput {
     name: String,
     chunks: SourceChunks,
-    /// A chunk in which a transaction has ended, with the number of its lines that were sent.
-    rest: Option<(Chunk, usize)>,
+    /// The chunk in which the last transaction has ended.
+    rest: Option<UnsentChunk>,
     /// None once the end of the input is confirmed.
     end: Option<InputEnd>,
+}
+
+/// A chunk whose lines must still be sent, except for the first `sent_lines`.
+struct UnsentChunk {
+    chunk: Chunk,
+    sent_lines: usize,
 }
 
 impl LineInput {
@@ -101,15 +107,17 @@ impl LineInput {
         })
     }
 
-    /// Returns the next chunk, and the number of lines to skip. Cancel-safe.
-    async fn next(&mut self) -> Result<Option<(Chunk, usize)>, StopReason> {
+    /// Returns the next chunk. Cancel-safe.
+    async fn next(&mut self) -> Result<Option<UnsentChunk>, StopReason> {
         if self.rest.is_some() {
             return Ok(self.rest.take());
         }
-        let chunk = self.chunks.next().await.transpose();
-        Ok(chunk
-            .map_err(|error| StopReason::Failed(anyhow!("{}: {error}", self.name)))?
-            .map(|chunk| (chunk, 0)))
+
+        match self.chunks.next().await {
+            Some(Ok(chunk)) => Ok(Some(UnsentChunk { chunk, sent_lines: 0 })),
+            Some(Err(error)) => Err(StopReason::Failed(anyhow!("{}: {error}", self.name))),
+            None => Ok(None),
+        }
     }
 }
 
@@ -155,8 +163,13 @@ impl<'a> Pipeline<'a> {
             .send_lines(Destination::Producer(&producer), &mut input, LineLimits::default())
             .await
             .err();
-        let finished = self.finish(&producer, matches!(halt, Some(StopReason::Interrupted))).await;
-        self.end(halt.or((!finished).then_some(StopReason::Interrupted)))
+
+        let is_interrupted = matches!(halt, Some(StopReason::Interrupted));
+        let has_finished = self.finish(&producer, is_interrupted).await;
+        if halt.is_none() && !has_finished {
+            return self.end(Some(StopReason::Interrupted));
+        }
+        self.end(halt)
     }
 
     pub(super) fn end(mut self, halt: Option<StopReason>) -> End {
@@ -183,14 +196,16 @@ impl<'a> Pipeline<'a> {
     ) -> Result<u64, StopReason> {
         let mut sent = 0;
         let mut due = None;
-        while let Some((chunk, skipped)) = self.next_chunk(to, input, due).await? {
-            for (index, (number, line)) in chunk.lines().enumerate().skip(skipped) {
+
+        while let Some(UnsentChunk { chunk, sent_lines }) = self.next_chunk(to, input, due).await? {
+            for (index, (number, line)) in chunk.lines().enumerate().skip(sent_lines) {
                 if self.pace.is_some() {
                     self.wait_for_pace().await?;
                 }
                 if self.outstanding.is_full() {
                     self.wait_for_room().await?;
                 }
+
                 self.send_line(to, number, line, &input.name).await?;
                 sent += 1;
                 self.bytes_read += line.len() as u64 + 1;
@@ -198,9 +213,15 @@ impl<'a> Pipeline<'a> {
                 if self.since_harvest >= HARVEST_EVERY {
                     self.harvest();
                 }
-                due = due.or_else(|| Instant::now().checked_add(limits.time?));
+
+                // The time limit counts from the first line.
+                if due.is_none()
+                    && let Some(time) = limits.time
+                {
+                    due = Instant::now().checked_add(time);
+                }
                 if Some(sent) == limits.lines || due.is_some_and(|due| Instant::now() >= due) {
-                    input.rest = Some((chunk, index + 1));
+                    input.rest = Some(UnsentChunk { chunk, sent_lines: index + 1 });
                     return Ok(sent);
                 }
             }
@@ -215,21 +236,23 @@ impl<'a> Pipeline<'a> {
         to: Destination<'_>,
         input: &mut LineInput,
         due: Option<Instant>,
-    ) -> Result<Option<(Chunk, usize)>, StopReason> {
+    ) -> Result<Option<UnsentChunk>, StopReason> {
         let next = loop {
             tokio::select! {
                 biased;
                 () = self.stop.asked(1) => return Err(StopReason::Interrupted),
                 next = input.next() => break next?,
-                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => return Ok(None),
+                () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()),
+                    if due.is_some() => return Ok(None),
                 settled = self.outstanding.next() => settle(&mut self.totals, settled),
                 () = tokio::time::sleep(INTERVAL) => {}
             }
             self.harvest();
         };
-        if next.as_ref().is_none_or(|(chunk, _)| chunk.is_unterminated())
-            && let Some(end) = input.end.take()
-        {
+
+        // The input may have ended only because a signal has killed its writer. See `InputEnd`.
+        let is_at_end = next.as_ref().is_none_or(|next| next.chunk.is_unterminated());
+        if is_at_end && let Some(end) = input.end.take() {
             let decides_a_write = next.is_some() || matches!(to, Destination::Transaction(_));
             if end.wait_for_signal(&self.stop, decides_a_write).await {
                 return Err(StopReason::Interrupted);
@@ -254,6 +277,7 @@ impl<'a> Pipeline<'a> {
             }
             Err(error) => return Err(StopReason::Failed(anyhow!("{name}:{number}: {error}"))),
         };
+
         if let Some(hint) = self.hints.check_line(&self.format, line, &parsed) {
             self.progress.say(&hint);
         }
@@ -265,6 +289,7 @@ impl<'a> Pipeline<'a> {
             .encoder
             .encode(&parsed)
             .map_err(|error| StopReason::Failed(anyhow!("{name}:{number}: {error}")))?;
+
         let record = Record {
             topic: self.topic,
             partition: match self.partition {
@@ -278,6 +303,7 @@ impl<'a> Pipeline<'a> {
             headers: &headers,
             forwarded_headers: None,
         };
+
         let at = Instant::now();
         let bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
         // If `send` does not wait, do not check for signals here. They are checked after each
@@ -294,16 +320,10 @@ impl<'a> Pipeline<'a> {
 
         match sent {
             Ok(delivery) => {
-                self.outstanding.push(delivery.partition(), delivery, at, number, bytes)
+                self.outstanding.push(delivery.partition(), delivery, at, number, bytes);
             }
             // Only this record cannot be sent. Continue with the next one.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::RecordTooLarge | ErrorKind::BufferFull | ErrorKind::Refused
-                ) && error.code().is_none()
-                    && !error.is_abortable() =>
-            {
+            Err(error) if concerns_only_its_record(&error) => {
                 self.totals.failed(number, error);
             }
             Err(error)
@@ -329,6 +349,7 @@ impl<'a> Pipeline<'a> {
         if due <= Instant::now() {
             return Ok(());
         }
+
         let wait = tokio::time::sleep_until(due.into());
         tokio::pin!(wait);
         loop {
@@ -363,9 +384,11 @@ impl<'a> Pipeline<'a> {
         self.since_harvest = 0;
         let totals = &mut self.totals;
         self.outstanding.harvest(|settled| settle(totals, settled));
+
         if let Some(warning) = self.totals.take_warning(Instant::now()) {
             self.progress.say(&warning);
         }
+
         let acknowledged = self.totals.records_acknowledged();
         let failed = self.totals.records_failed();
         self.progress.show(self.bytes_read, acknowledged, self.outstanding.len(), failed);
@@ -376,19 +399,22 @@ impl<'a> Pipeline<'a> {
     /// pressed in the meantime.
     async fn finish(&mut self, producer: &Producer, mut interrupted: bool) -> bool {
         let stop = self.stop.clone();
-        let already = u32::from(interrupted);
-        if !self.drain(producer, stop.asked(already + 1), interrupted.then_some(FLUSH_LIMIT)).await
-            && !interrupted
-        {
+        let next_signal = stop.asked(u32::from(interrupted) + 1);
+        let is_drained =
+            self.drain(producer, next_signal, interrupted.then_some(FLUSH_LIMIT)).await;
+        if !is_drained && !interrupted {
             interrupted = true;
             self.drain(producer, stop.asked(2), Some(FLUSH_LIMIT)).await;
         }
+
         // With acks=0, a record with a result can still be in the socket, and only `close` waits
         // for a broker that responds to it.
-        let timeout = match (self.outstanding.is_empty(), interrupted) {
-            (false, _) => Duration::ZERO,
-            (true, true) => FLUSH_LIMIT,
-            (true, false) => CLOSE_LIMIT,
+        let timeout = if !self.outstanding.is_empty() {
+            Duration::ZERO
+        } else if interrupted {
+            FLUSH_LIMIT
+        } else {
+            CLOSE_LIMIT
         };
         tokio::select! {
             biased;
@@ -409,6 +435,7 @@ impl<'a> Pipeline<'a> {
         if self.outstanding.is_empty() {
             return true;
         }
+
         if let Some(limit) = limit {
             let seconds = limit.as_secs();
             let waiting = records(self.outstanding.len() as u64);
@@ -416,6 +443,7 @@ impl<'a> Pipeline<'a> {
                 "stopping; waiting at most {seconds} s for the acknowledgement of {waiting}"
             ));
         }
+
         let expired = async {
             match limit {
                 Some(limit) => tokio::time::sleep(limit).await,
@@ -423,6 +451,7 @@ impl<'a> Pipeline<'a> {
             }
         };
         tokio::pin!(given_up, expired);
+
         let Self { outstanding, totals, progress, bytes_read, .. } = self;
         let flush = producer.flush();
         tokio::pin!(flush);
@@ -437,6 +466,7 @@ impl<'a> Pipeline<'a> {
                 () = &mut expired => return false,
                 () = tokio::time::sleep(INTERVAL) => {}
             }
+
             outstanding.harvest(|settled| settle(totals, settled));
             progress.show(
                 *bytes_read,
@@ -447,6 +477,15 @@ impl<'a> Pipeline<'a> {
         }
         true
     }
+}
+
+/// Whether `send` has refused a record for a reason that does not affect the next ones.
+fn concerns_only_its_record(error: &milena::Error) -> bool {
+    let is_refusal = matches!(
+        error.kind(),
+        ErrorKind::RecordTooLarge | ErrorKind::BufferFull | ErrorKind::Refused
+    );
+    is_refusal && error.code().is_none() && !error.is_abortable()
 }
 
 /// Collects results as they arrive. Run it during any other long wait, which would otherwise count
@@ -464,7 +503,7 @@ pub(super) async fn collect_results(
 fn settle(totals: &mut Totals, settled: FinishedDelivery<milena::Result<RecordMetadata>>) {
     match settled.outcome {
         Ok(placed) => {
-            totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency)
+            totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency);
         }
         Err(error) if error.maybe_written() => {
             totals.failed(settled.line, format_args!("{error} (may have been written)"));

@@ -30,6 +30,7 @@ impl Progress {
                 (ProgressBar::new_spinner(), "{spinner} {decimal_bytes} in {elapsed}, {wide_msg}")
             }
         };
+
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style);
         }
@@ -50,8 +51,10 @@ impl Progress {
         if self.bar.is_hidden() || self.drawn_at.elapsed() < INTERVAL {
             return;
         }
+
         self.drawn_at = Instant::now();
         self.bar.set_position(bytes_read);
+
         let failures =
             if failed > 0 { format!(", {} failed", count(failed)) } else { String::new() };
         let acknowledged = count(acknowledged);

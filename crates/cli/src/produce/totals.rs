@@ -24,14 +24,21 @@ pub(crate) struct Totals {
     partitions: BTreeMap<i32, Offsets>,
     latencies: Option<Histogram<u64>>,
     errors: Vec<Failure>,
-    /// The first failure since the last warning: its time and its error.
-    unreported: Option<(Instant, String)>,
+    /// The first failure since the last warning.
+    unreported: Option<UnreportedFailure>,
+}
+
+#[derive(Debug)]
+struct UnreportedFailure {
+    failed_at: Instant,
+    error: String,
 }
 
 /// The records of a partition.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Offsets {
     records: u64,
+    /// The first and the last offset. `None` with acks=0.
     range: Option<(i64, i64)>,
 }
 
@@ -66,12 +73,14 @@ impl Totals {
     ) {
         self.acknowledged += 1;
         self.bytes += bytes as u64;
+
         let offsets = self.partitions.entry(partition).or_default();
         offsets.records += 1;
         if let Some(offset) = offset {
             let (first, last) = offsets.range.unwrap_or((offset, offset));
             offsets.range = Some((first.min(offset), last.max(offset)));
         }
+
         if let Some(latencies) = &mut self.latencies {
             let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
             latencies.saturating_record(micros.max(1));
@@ -82,7 +91,11 @@ impl Totals {
     pub(crate) fn failed(&mut self, line: u64, error: impl Display) {
         self.failed += 1;
         let text = error.to_string();
-        self.unreported.get_or_insert_with(|| (Instant::now(), text.clone()));
+        self.unreported.get_or_insert_with(|| UnreportedFailure {
+            failed_at: Instant::now(),
+            error: text.clone(),
+        });
+
         let known = self.errors.iter_mut().find(|failure| failure.text == text);
         if let Some(failure) = known {
             failure.records += 1;
@@ -102,7 +115,8 @@ impl Totals {
     /// Returns a line about new failures, if one is due. An input such as `tail -f` has no end at
     /// which the totals would show them.
     pub(crate) fn take_warning(&mut self, now: Instant) -> Option<String> {
-        let (_, error) = self.unreported.take_if(|(at, _)| now >= *at + WARNING_DELAY)?;
+        let UnreportedFailure { error, .. } =
+            self.unreported.take_if(|failure| now >= failure.failed_at + WARNING_DELAY)?;
         Some(format!("{} failed so far; a recent error: {error}", records(self.failed)))
     }
 
@@ -133,12 +147,14 @@ impl Totals {
         if self.acknowledged == 0 {
             return text;
         }
+
         if let Some(latencies) = &self.latencies {
             let at = |quantile| Duration::from_micros(latencies.value_at_quantile(quantile));
             let p50 = milliseconds(at(0.5));
             let p99 = milliseconds(at(0.99));
             text.push_str(&format!("from send to acknowledgement: p50 {p50}, p99 {p99}\n"));
         }
+
         let rows = self.partitions.iter().map(|(partition, offsets)| {
             let range = offsets
                 .range

@@ -37,6 +37,7 @@ impl CommitTotals {
                 format!("; the commit of lines {next} to {} has no result", self.records + lines)
             }
         };
+
         format!(
             "{} committed in {} transaction{plural}{rest}\n",
             records(self.records),
@@ -56,6 +57,7 @@ impl Pipeline<'_> {
         self.topic_creation = TopicCreation::new(producer.metadata());
         let mut commits = CommitTotals::default();
         let halt = self.commit_all(&mut producer, &mut input, limits, &mut commits).await.err();
+
         tokio::select! {
             // Ignore the error: the coordinator ends an open transaction after its timeout.
             _ = producer.close(FLUSH_LIMIT) => {}
@@ -79,6 +81,7 @@ impl Pipeline<'_> {
             if lines == 0 {
                 return Ok(());
             }
+
             commits.in_doubt = lines;
             let result = tokio::select! {
                 biased;
@@ -87,10 +90,14 @@ impl Pipeline<'_> {
                 () = self.stop.asked(2) => return Err(StopReason::Interrupted),
                 never = collect_results(&mut self.outstanding, &mut self.totals) => match never {},
             };
-            if result.as_ref().err().is_none_or(milena::Error::is_abortable) {
+
+            // After an abortable error, the transaction is certainly not committed.
+            let is_result_known = result.as_ref().err().is_none_or(milena::Error::is_abortable);
+            if is_result_known {
                 commits.in_doubt = 0;
             }
             result.map_err(failed)?;
+
             commits.transactions += 1;
             commits.records += lines;
             self.harvest();
