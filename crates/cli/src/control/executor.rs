@@ -87,15 +87,18 @@ impl Executor {
                 if let Some(ms) = timeout_ms {
                     play = play.timeout(duration(ms));
                 }
+
                 self.journal.lock().check_room()?;
                 cluster.reset_client_silences();
                 let (handle, mut cancelled) = self.journal.lock().begin_scenario(command.clone());
                 let played = tokio::select! {
                     played = play => played.map_err(control_error),
                     _ = cancelled.changed() => {
-                        Err(ControlError::new(ControlErrorKind::Cancelled, "the test has ended before its scenario"))
+                        let reason = "the test has ended before its scenario";
+                        Err(ControlError::new(ControlErrorKind::Cancelled, reason))
                     }
                 };
+
                 self.journal.lock().mark_ended(handle);
                 Ok(json!(played?))
             }
@@ -144,14 +147,16 @@ impl Executor {
         let _beginning = self.beginning_faults.subscribe();
         let began_at = now_ms();
         let guard = apply(cluster, &command).await?;
-        let is_unseen =
+
+        let needs_fsync_hint =
             self.fsync == FsyncPolicy::Os && matches!(command, Command::FsyncFails { .. });
         cluster.reset_client_silences();
         let fault = self.journal.lock().begin(command, guard, began_at, for_ms);
+
         if let Some(millis) = for_ms {
             tokio::spawn(Arc::clone(self).end_later(fault, duration(millis)));
         }
-        Ok(json!(BegunFault { fault, note: is_unseen.then(|| NO_FSYNC.to_owned()) }))
+        Ok(json!(BegunFault { fault, note: needs_fsync_hint.then(|| NO_FSYNC.to_owned()) }))
     }
 
     async fn end_later(self: Arc<Self>, handle: u64, delay: Duration) {
@@ -178,11 +183,13 @@ impl Executor {
         if !self.beginning_faults.is_closed() {
             let _ = tokio::time::timeout(WAIT_TIMEOUT, self.beginning_faults.closed()).await;
         }
+
         let Some(cleanup) = self.journal.lock().end_test() else { return Ok(()) };
         for scenario in &cleanup.scenarios {
             scenario.send_replace(());
             scenario.closed().await;
         }
+
         // A fault that cannot end must not keep the others active. It is not an error if its timer
         // or a scenario has ended it meanwhile.
         let mut outcome = Ok(());
@@ -192,14 +199,17 @@ impl Executor {
             }
         }
         outcome?;
+
         if !cleanup.scenarios.is_empty() {
             self.revive_brokers(cluster).await?;
         }
+
         // With a fault from before the test, such as a killed broker, the cluster may never
         // recover, so do not wait for it.
         if self.journal.lock().has_active(|_| true) {
             return Ok(());
         }
+
         let what = "the cluster to recover from the faults of the test";
         cluster.wait(what, EmbeddedCluster::is_recovered).await.map_err(control_error)
     }
@@ -234,6 +244,7 @@ impl Executor {
         command: &Command,
     ) -> Result<(), ControlError> {
         let applied = apply(cluster, command).await;
+
         // A scenario may have restarted the broker. The `kill` fault has then ended, even though
         // our own restart fails.
         let is_running =
@@ -271,7 +282,10 @@ impl Executor {
 async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, ClusterError> {
     Ok(match command {
         Command::Scenarios {} => {
-            let row = |scenario: Scenario| json!({ "name": scenario.name(), "description": scenario.description() });
+            let row = |scenario: Scenario| {
+                let description = scenario.description();
+                json!({ "name": scenario.name(), "description": description })
+            };
             json!({ "scenarios": Scenario::ALL.map(row) })
         }
         Command::StartJournal {} => {
@@ -324,7 +338,10 @@ async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, Clus
             if let Some(count) = members {
                 wait = wait.members(count);
             }
-            json!({ "group": if caught_up { wait.caught_up() } else { wait }.await? })
+            if caught_up {
+                wait = wait.caught_up();
+            }
+            json!({ "group": wait.await? })
         }
         other => unreachable!("the session or `execute` runs {other:?}"),
     })
@@ -346,12 +363,14 @@ async fn report(
         let (input, output) = pair.split_once(':').ok_or_else(expected)?;
         request = request.expect_keys(input, output);
     }
+
     if is_exactly_once {
         request = request.exactly_once();
     }
     if let Some(ms) = max_stall_ms {
         request = request.max_stall(duration(ms));
     }
+
     let report = request.await.map_err(control_error)?;
     Ok(json!({ "is_clean": report.is_clean(), "text": report.to_string(), "report": report }))
 }
@@ -371,12 +390,14 @@ async fn wait_for_leader(
         let running = cluster.running();
         let is_down = |broker: &&i32| !running.contains(broker);
         let down: Vec<_> = found.isr.iter().filter(is_down).collect();
-        if found.leader.is_some_and(|leader| running.contains(&leader))
-            && found.leader != other_than
-            && in_sync.is_none_or(|count| found.isr.len() == count && down.is_empty())
-        {
+
+        let has_running_leader = found.leader.is_some_and(|leader| running.contains(&leader));
+        let has_wanted_isr =
+            in_sync.is_none_or(|count| found.isr.len() == count && down.is_empty());
+        if has_running_leader && found.leader != other_than && has_wanted_isr {
             return Ok(json!(found));
         }
+
         if Instant::now() >= deadline {
             let wanted = [
                 other_than.map(|broker| format!(" other than broker {broker}")),
@@ -393,12 +414,14 @@ async fn wait_for_leader(
                     format!("broker {leader} leads it, and {:?} are in sync", found.isr)
                 }
             };
+
             let wanted: String = wanted.into_iter().flatten().collect();
             let reason = format!(
                 "timed out after {timeout:?} waiting for a leader of {topic}-{id}{wanted}: {state}"
             );
             return Err(ControlError::new(ControlErrorKind::TimedOut, reason));
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -420,11 +443,8 @@ fn partitions(cluster: &EmbeddedCluster, topic: &str, count: i32) -> Vec<Reporte
 }
 
 fn watched_partitions(cluster: &EmbeddedCluster, topic: &str) -> Vec<ReportedPartition> {
-    partitions(
-        cluster,
-        topic,
-        cluster.partition_count(topic).unwrap_or(0).min(MAX_WATCHED_PARTITIONS),
-    )
+    let count = cluster.partition_count(topic).unwrap_or(0).min(MAX_WATCHED_PARTITIONS);
+    partitions(cluster, topic, count)
 }
 
 fn clients(cluster: &EmbeddedCluster) -> Vec<ReportedClient> {

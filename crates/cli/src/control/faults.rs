@@ -51,14 +51,25 @@ pub(super) async fn apply(
             include_inter_broker,
         } => {
             let mut intercept = Intercept::on(parse_api(api).map_err(ControlError::invalid)?);
-            intercept = client_id.iter().fold(intercept, Intercept::client_id);
-            intercept = broker.into_iter().fold(intercept, Intercept::broker);
-            intercept = topic.iter().fold(intercept, Intercept::topic);
-            intercept = fraction.into_iter().fold(intercept, Intercept::fraction);
-            intercept = times.into_iter().fold(intercept, Intercept::times);
+            if let Some(client_id) = client_id {
+                intercept = intercept.client_id(client_id);
+            }
+            if let Some(broker) = broker {
+                intercept = intercept.broker(broker);
+            }
+            if let Some(topic) = topic {
+                intercept = intercept.topic(topic);
+            }
+            if let Some(fraction) = fraction {
+                intercept = intercept.fraction(fraction);
+            }
+            if let Some(times) = times {
+                intercept = intercept.times(times);
+            }
             if include_inter_broker {
                 intercept = intercept.include_inter_broker();
             }
+
             let action = NamedAction::parse(action).map_err(ControlError::invalid)?;
             cluster.intercept(intercept, intercept_action(action)).map(Some)
         }

@@ -24,6 +24,8 @@ pub(super) fn hello(cluster: &EmbeddedCluster) -> Hello {
 fn settings(cluster: &EmbeddedCluster, user: &str, java: &ClientProperties) -> ClientSettings {
     let password = cluster.password(user);
     let mechanism = java.get("sasl.mechanism");
+
+    // The name in librdkafka, the name in kafka-python, and the value.
     let shared = [
         ("bootstrap.servers", "bootstrap_servers", java.get("bootstrap.servers")),
         ("security.protocol", "security_protocol", java.get("security.protocol")),
@@ -32,6 +34,7 @@ fn settings(cluster: &EmbeddedCluster, user: &str, java: &ClientProperties) -> C
         ("sasl.password", "sasl_plain_password", password),
     ];
     let librdkafka = shared.map(|(key, _, value)| (key, value));
+
     ClientSettings {
         java: owned(java.iter().map(|(key, value)| (key, Some(value)))),
         librdkafka: owned(librdkafka.into_iter().chain([("ssl.ca.pem", cluster.ca_pem())])),

@@ -67,17 +67,8 @@ impl FaultJournal {
         for_ms: Option<u64>,
     ) -> u64 {
         self.end_by(&command);
-        let mut surplus = self
-            .entries
-            .iter()
-            .filter(|entry| !entry.is_active())
-            .count()
-            .saturating_sub(MAX_ENDED);
-        self.entries.retain(|entry| {
-            let is_removed = surplus > 0 && !entry.is_active();
-            surplus -= usize::from(is_removed);
-            !is_removed
-        });
+        self.forget_oldest_ended();
+
         self.version += 1;
         self.last_handle += 1;
         let fault = ReportedFault {
@@ -90,6 +81,18 @@ impl FaultJournal {
         };
         self.entries.push(JournalEntry { fault, guard, awaits_restart: false, cancel: None });
         self.last_handle
+    }
+
+    /// Removes the oldest entries of ended faults, so that at most [`MAX_ENDED`] remain.
+    fn forget_oldest_ended(&mut self) {
+        let ended = self.entries.iter().filter(|entry| !entry.is_active()).count();
+        let mut surplus = ended.saturating_sub(MAX_ENDED);
+
+        self.entries.retain(|entry| {
+            let is_removed = surplus > 0 && !entry.is_active();
+            surplus -= usize::from(is_removed);
+            !is_removed
+        });
     }
 
     /// Adds a scenario. Returns its handle, and a receiver that changes if the scenario is
@@ -118,16 +121,18 @@ impl FaultJournal {
         if self.running_tests > 0 || self.last_handle == self.last_handle_before_tests {
             return None;
         }
+
         let before = std::mem::replace(&mut self.last_handle_before_tests, self.last_handle);
-        let mut left: Vec<_> = self
+        let mut active: Vec<_> = self
             .entries
             .iter()
             .filter(|entry| entry.is_active() && entry.fault.fault > before)
             .collect();
         // Restarts come last, because a broker cannot start on a broken disk.
-        left.sort_by_key(|entry| entry.guard.is_none());
+        active.sort_by_key(|entry| entry.guard.is_none());
+
         let mut cleanup = TestCleanup::default();
-        for entry in left {
+        for entry in active {
             match &entry.cancel {
                 Some(cancel) => cleanup.scenarios.push(cancel.clone()),
                 None => cleanup.faults.push(entry.fault.fault),
@@ -159,11 +164,14 @@ impl FaultJournal {
                 "unknown fault {handle}: `status` lists the faults"
             )));
         }
+
         let active =
             || self.entries.iter().filter(|entry| entry.is_active()).map(|entry| &entry.fault);
         let Some(fault) = active().find(|fault| fault.fault == handle) else { return Ok(None) };
         let is_alone = active().filter(|other| other.command == fault.command).count() == 1;
+
         match fault.command {
+            // The broker cannot start in a black hole, so `take_due_restarts` restarts it later.
             Command::Kill { broker } | Command::Stop { broker }
                 if self.is_in_black_hole(broker) =>
             {
@@ -236,7 +244,11 @@ impl FaultJournal {
 }
 
 fn is_ended_by(fault: &Command, command: &Command) -> bool {
-    let heals = |id: Option<i32>| matches!(command, Command::Heal { broker } if broker.is_none() || *broker == id);
+    let heals = |id: Option<i32>| match command {
+        Command::Heal { broker } => broker.is_none() || *broker == id,
+        _ => false,
+    };
+
     match *fault {
         Command::Kill { broker } | Command::Stop { broker } => {
             *command == Command::Restart { broker }

@@ -30,12 +30,15 @@ impl<R: AsyncRead + Unpin> LineReader<R> {
             let is_at_end = buffer.is_empty();
             let line_break = memchr::memchr(b'\n', buffer);
             let length = line_break.unwrap_or(buffer.len());
-            self.line
-                .extend_from_slice(&buffer[..length.min(self.max_bytes + 1 - self.line.len())]);
+
+            // One byte more than the limit is kept, to show that the line is too long.
+            let room = self.max_bytes + 1 - self.line.len();
+            self.line.extend_from_slice(&buffer[..length.min(room)]);
             self.input.consume(line_break.map_or(length, |at| at + 1));
             if line_break.is_none() && !is_at_end {
                 continue;
             }
+
             let line = mem::take(&mut self.line);
             if line.len() > self.max_bytes {
                 return Ok(Some(InputLine::TooLong(line)));

@@ -7,6 +7,12 @@ use milena_broker::{ClusterError, EmbeddedCluster, NewRecord, StoredRecord};
 use milena_control::{Base64, ControlHeader, ControlRecord};
 use serde_json::{Value, json};
 
+/// Where a record is among the batches of one command.
+struct PlaceInBatch {
+    partition: i32,
+    index: i64,
+}
+
 /// Writes the records, and returns their places in the same order. After an error, some partitions
 /// may have their records.
 pub(super) async fn produce(
@@ -17,6 +23,7 @@ pub(super) async fn produce(
     let count = cluster
         .partition_count(topic)
         .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+
     let mut batches = BTreeMap::<i32, Vec<NewRecord>>::new();
     let mut places = Vec::new();
     for (record, in_turn) in records.into_iter().zip((0..count).cycle()) {
@@ -24,17 +31,24 @@ pub(super) async fn produce(
         let partition =
             record.partition.or_else(|| record.key.as_ref().map(of_key)).unwrap_or(in_turn);
         let batch = batches.entry(partition).or_default();
-        places.push((partition, i64::try_from(batch.len()).unwrap_or_default()));
+        let index = i64::try_from(batch.len()).unwrap_or_default();
+        places.push(PlaceInBatch { partition, index });
         batch.push(new_record(record));
     }
+
     // A partition that does not exist comes first, so that its error precedes all writes.
     let mut batches = Vec::from_iter(batches);
     batches.sort_by_key(|(partition, _)| (0..count).contains(partition));
+
     let mut first_offsets = BTreeMap::new();
     for (partition, batch) in batches {
         first_offsets.insert(partition, cluster.produce(topic, partition, &batch).await?);
     }
-    let place = |(partition, index)| json!({ "partition": partition, "offset": first_offsets[&partition] + index });
+
+    let place = |PlaceInBatch { partition, index }| {
+        let offset = first_offsets[&partition] + index;
+        json!({ "partition": partition, "offset": offset })
+    };
     Ok(json!({ "records": places.into_iter().map(place).collect::<Value>() }))
 }
 

@@ -49,20 +49,24 @@ async fn accept(listener: TcpListener, port: ControlPort, executor: Arc<Executor
     let mut logins = JoinSet::<io::Result<TcpStream>>::new();
     let mut sessions = JoinSet::new();
     let mut strangers = VecDeque::<AbortHandle>::new();
+
     loop {
         tokio::select! {
             biased;
             Some(_) = sessions.join_next() => {}
             Some(login) = logins.join_next() => if let Ok(Ok(stream)) = login {
                 let (input, output) = stream.into_split();
-                sessions.spawn(session::serve(Arc::clone(&executor), input, output, InputEnd::EndsSession));
+                let executor = Arc::clone(&executor);
+                sessions.spawn(session::serve(executor, input, output, InputEnd::EndsSession));
             },
             // An aborted login keeps its socket until it is joined.
             accepted = listener.accept(), if logins.len() <= MAX_STRANGERS => match accepted {
                 Ok((mut stream, _)) => {
                     let port = port.clone();
+                    let login = async move { port.admit(&mut stream).await.map(|()| stream) };
                     strangers.retain(|login| !login.is_finished());
-                    strangers.push_back(logins.spawn(async move { port.admit(&mut stream).await.map(|()| stream) }));
+                    strangers.push_back(logins.spawn(login));
+
                     if strangers.len() > MAX_STRANGERS && let Some(oldest) = strangers.pop_front() {
                         oldest.abort();
                     }

@@ -65,10 +65,12 @@ pub(super) async fn serve(
 ) -> io::Result<()> {
     let first_line = format!("{}\n", json!(hello(&*executor.cluster().map_err(io::Error::other)?)));
     output.write_all(first_line.as_bytes()).await?;
+
     let (updates, mut updated) = mpsc::channel(1);
     let mut session = Session { executor, tasks: JoinSet::new(), running: HashMap::new(), updates };
     let mut lines = LineReader::new(input, MAX_LINE_BYTES);
     let mut is_open = true;
+
     while is_open || !session.tasks.is_empty() {
         let response = tokio::select! {
             // Send updates first, so that `cancelled` is the last line of a watch.
@@ -82,6 +84,7 @@ pub(super) async fn serve(
                 None
             },
         };
+
         if let Some(response) = response {
             is_open &= output.write_all(response.as_bytes()).await.is_ok();
         }
@@ -103,6 +106,7 @@ impl Session {
             Ok(request) => request,
             Err((id, error)) => return Some(response_line(&id, Err(error))),
         };
+
         let is_wait = command.is_wait();
         let is_scenario = matches!(command, Command::Play { .. });
         let executor = Arc::clone(&self.executor);
@@ -124,11 +128,13 @@ impl Session {
             }
             command => Box::pin(executor.execute(command, for_ms)),
         };
+
         // Tasks start in any order. This poll makes the commands that need not wait take effect in
         // the order of their lines.
         if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return Some(response_line(&id, result));
         }
+
         let task = self.tasks.spawn(work);
         self.running.insert(task.id(), RunningRequest { id, is_wait, is_scenario, task });
         None
@@ -146,6 +152,7 @@ impl Session {
             };
             (error.id(), Err(failure))
         });
+
         Some(response_line(&self.running.remove(&task)?.id, result))
     }
 
@@ -165,7 +172,8 @@ impl Session {
 
     fn cancel_at(&self, input_end: InputEnd) {
         for request in self.running.values() {
-            if request.is_wait || request.is_scenario && input_end == InputEnd::EndsCluster {
+            let ends_with_cluster = request.is_scenario && input_end == InputEnd::EndsCluster;
+            if request.is_wait || ends_with_cluster {
                 request.task.abort();
             }
         }

@@ -25,6 +25,7 @@ const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn serve_stdio(executor: Arc<Executor>) -> io::Result<()> {
     let (input, input_ended) = copy_in_thread("milena-stdin", read_stdin)?;
     let (output, output_ended) = copy_in_thread("milena-stdout", write_stdout)?;
+
     let serve = async {
         // An error means that the output is closed. That ends the cluster like the end of the
         // input.
@@ -35,6 +36,7 @@ pub(crate) async fn serve_stdio(executor: Arc<Executor>) -> io::Result<()> {
         let _ = input_ended.await;
         tokio::time::sleep(LAST_RESPONSES_TIMEOUT).await;
     };
+
     tokio::select! {
         () = serve => {}
         () = give_up => {}
@@ -51,6 +53,7 @@ fn copy_in_thread(
     let (near, far) = duplex(BUFFER_BYTES);
     let (running, ended) = oneshot::channel();
     let runtime = Handle::current();
+
     thread::Builder::new().name(name.to_owned()).spawn(move || {
         // The session sees each error as the end of its pipe.
         let _ = copy(&runtime, far);
