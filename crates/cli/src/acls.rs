@@ -31,6 +31,7 @@ pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Resul
                 ..filter
             };
             let filters = filters.into_iter().map(applying).collect();
+
             with_admin(global, Access::Read, properties, async |admin| {
                 print_acls(&describe(admin, filters).await?, *json)
             })
@@ -60,6 +61,7 @@ fn combinations(args: &AclArgs) -> anyhow::Result<Vec<AclFilter>> {
     let denied = args.deny_principal.iter().map(|name| (Some(name), AclPermission::Deny));
     let principals = or_else(allowed.chain(denied), (None, AclPermission::Any));
     let hosts = or_else(args.host.iter().map(Some), None);
+
     let mut filters = Vec::new();
     for pattern in args.resources.patterns(args.prefixed) {
         for operation in operations(args, pattern.resource_type)? {
@@ -76,6 +78,7 @@ fn combinations(args: &AclArgs) -> anyhow::Result<Vec<AclFilter>> {
             }
         }
     }
+
     Ok(filters)
 }
 
@@ -88,9 +91,15 @@ fn operations(args: &AclArgs, resource_type: ResourceType) -> anyhow::Result<Vec
         ResourceType::TransactionalId => (&[Write, Describe], &[]),
         _ => (&[], &[]),
     };
-    let of_roles =
-        producer.iter().filter(|_| args.producer).chain(consumer.iter().filter(|_| args.consumer));
-    let operations: BTreeSet<_> = of_roles.chain(&args.operation).copied().collect();
+
+    let mut operations = BTreeSet::from_iter(args.operation.iter().copied());
+    if args.producer {
+        operations.extend(producer);
+    }
+    if args.consumer {
+        operations.extend(consumer);
+    }
+
     if operations.is_empty() && (args.producer || args.consumer) {
         return Err(usage_error(format!(
             "this role has no operation on a {resource_type}: omit the resource, or use --operation"
@@ -99,6 +108,7 @@ fn operations(args: &AclArgs, resource_type: ResourceType) -> anyhow::Result<Vec
     Ok(or_else(operations.into_iter(), Any))
 }
 
+/// Returns the values, or only the default if there are none.
 fn or_else<T>(values: impl Iterator<Item = T>, default: T) -> Vec<T> {
     let values: Vec<T> = values.collect();
     if values.is_empty() { vec![default] } else { values }
@@ -143,6 +153,7 @@ async fn remove(
     if is_dry_run {
         return report("would remove", FAILED, [Ok(describe(admin, filters).await?)]);
     }
+
     let results = admin.delete_acls(filters).await.context(FAILED)?;
     report("removed", FAILED, results.into_iter().map(|(_, result)| result))
 }
@@ -155,12 +166,14 @@ fn report<A: IntoIterator<Item = AclBinding>>(
 ) -> anyhow::Result<Outcome> {
     let mut changed = BTreeSet::new();
     let mut errors = BTreeSet::new();
+
     for result in results {
         match result {
             Ok(acls) => changed.extend(acls),
             Err(error) => errors.extend([format!("{failed}: {error}")]),
         }
     }
+
     anyhow::ensure!(!changed.is_empty() || !errors.is_empty(), NO_MATCH);
     errors.iter().for_each(|error| say(error));
     let outcome = print(&changed.iter().map(|acl| format!("{done} {acl}\n")).collect::<String>())?;
@@ -183,12 +196,14 @@ fn print_acls(acls: &BTreeSet<AclBinding>, as_json: bool) -> anyhow::Result<Outc
         ]
         .map(str::to_owned)
     });
+
     if as_json {
         let field = |(column, text): (&str, String)| (column.to_lowercase(), json!(text));
         return print_lines(
             rows.map(|row| Value::Object(COLUMNS.into_iter().zip(row).map(field).collect())),
         );
     }
+
     if acls.is_empty() {
         say("no ACLs found; add one with `milena acls add`");
         return Ok(Outcome::Done);

@@ -67,6 +67,7 @@ fn service_options(command: CheckCommand) -> ServiceOptions {
     for option in command.given {
         given.push((option.name, option.value.unwrap_or_default().to_string_lossy().into_owned()));
     }
+
     ServiceOptions {
         name: command.service,
         args: command.args,

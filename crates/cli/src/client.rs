@@ -43,6 +43,7 @@ impl<'a> ClientSettings<'a> {
             .settings()
             .of(kind)
             .chain(overrides.iter().filter(|setting| !setting.is_for_registry()));
+
         let mut all = vec![("bootstrap.servers", cluster.bootstrap())];
         all.extend(defaults);
         for Property { key, value, .. } in given {
@@ -86,6 +87,7 @@ pub(crate) fn producer(
 ) -> anyhow::Result<Producer> {
     let settings = ClientSettings::new(cluster, ClientKind::Producer, defaults, overrides);
     let producer = Producer::from_properties(settings.pairs()).build().map_err(usage)?;
+
     silence::report_silence(
         cluster,
         producer.metadata(),
@@ -128,6 +130,7 @@ pub(crate) fn consumer(
 ) -> anyhow::Result<Consumer> {
     let settings = ClientSettings::new(cluster, ClientKind::Consumer, defaults, overrides);
     let consumer = Consumer::from_properties(settings.pairs()).build().map_err(usage)?;
+
     silence::report_silence(
         cluster,
         consumer.metadata(),
@@ -150,6 +153,7 @@ pub(crate) fn group_consumer(
         .rebalance_listener(listener)
         .build()
         .map_err(usage)?;
+
     silence::report_silence(cluster, consumer.metadata(), None, settings.tunnel());
     Ok(consumer)
 }
@@ -185,11 +189,13 @@ pub(crate) fn admin(
 ) -> anyhow::Result<Admin> {
     let defaults = (scope == Scope::Watched).then_some(WATCHED_AGE);
     let settings = ClientSettings::new(cluster, ClientKind::Admin, defaults.as_slice(), overrides);
+
     let mut builder = Admin::from_properties(settings.pairs());
     if scope != Scope::Requests {
         builder = builder.all_topics();
     }
     let admin = builder.build().map_err(usage)?;
+
     let limit = (scope != Scope::Watched).then(|| settings.limit(API_TIMEOUT));
     silence::report_silence(cluster, admin.metadata(), limit, settings.tunnel());
     Ok(admin)
@@ -210,6 +216,7 @@ pub(crate) fn admin_of_producer(
         clients_of(&setting.key).is_ok_and(|clients| clients.contains(&ClientKind::Admin))
     };
     let shared = Vec::from_iter(overrides.iter().filter(is_shared).cloned());
+
     let settings = ClientSettings::new(cluster, ClientKind::Admin, &[], &shared);
     let admin = Admin::from_properties(settings.pairs()).build().map_err(usage)?;
 

@@ -86,13 +86,15 @@ impl Cluster {
     /// used the data directory. Such a command then does not start a broker.
     pub(crate) fn without_data(global: &Global) -> Option<String> {
         let dir = &global.data;
-        (global.bootstrap().is_none() && DataDirState::is_unused(dir)).then(|| {
-            format!(
-                "{} has no data of the embedded broker (use --data DIR for another directory, or \
-                 -b HOST:PORT for a cluster)",
-                dir.display()
-            )
-        })
+        if global.bootstrap().is_some() || !DataDirState::is_unused(dir) {
+            return None;
+        }
+
+        Some(format!(
+            "{} has no data of the embedded broker (use --data DIR for another directory, or -b \
+             HOST:PORT for a cluster)",
+            dir.display()
+        ))
     }
 
     async fn embedded(dir: &Path, mut settings: SettingsFile) -> anyhow::Result<Self> {
@@ -105,6 +107,7 @@ impl Cluster {
                 dir.display()
             ));
         }
+
         let bootstrap = found.bootstrap();
         Ok(match found {
             StartedOrJoined::Started(broker) => Self {
@@ -119,6 +122,7 @@ impl Cluster {
                 if let Some(map) = address_map(&bootstrap, &local_addresses) {
                     settings.add_default(Property::new("milena.address.map", &map))?;
                 }
+
                 let own = OwnBroker::default();
                 let take_over = take_over(dir.to_owned(), bootstrap.clone(), Arc::clone(&own));
                 let origin = Origin::Joined { dir: dir.to_owned(), pid };
@@ -173,6 +177,7 @@ impl Cluster {
             // Wait, because the task may be starting a broker.
             let _ = successor.await;
         }
+
         let Some(broker) = self.own.lock().await.take() else { return Ok(()) };
         broker.shutdown().await.context("the embedded broker did not shut down cleanly")
     }
@@ -212,15 +217,17 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
             dir.display()
         ));
     }
+
     data_dir::refuse_links(dir)?;
     data_dir::refuse_secured(dir)?;
+
     let start = async |port| {
         let mut config = BrokerConfig::new(dir);
         config.listeners = vec![ListenerConfig::loopback(port)];
         Broker::start_or_join(config).await
     };
-    let found = match start(TemporaryBroker::last(dir).map_or(0, |temporary| temporary.port)).await
-    {
+    let last_port = TemporaryBroker::last(dir).map_or(0, |temporary| temporary.port);
+    let found = match start(last_port).await {
         // The port is now used by another program.
         Err(BrokerError::Bind { .. }) => start(0).await,
         Err(error @ BrokerError::ForeignFile(_)) => {
@@ -228,6 +235,7 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         }
         found => found,
     };
+
     let found = found.with_context(|| {
         format!(
             "no broker on the data directory {} (use --data DIR for another directory, or -b \
@@ -235,6 +243,7 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
             dir.display()
         )
     })?;
+
     if let StartedOrJoined::Started(broker) = &found {
         TemporaryBroker { port: broker.address().port() }.write(dir);
     }
@@ -291,6 +300,7 @@ async fn take_over(dir: PathBuf, bootstrap: String, own: OwnBroker) {
     let port = bootstrap.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     loop {
         sleep(POLL_INTERVAL).await;
+
         // Compare the port, not the process: other commands may have started and ended since the
         // last check.
         let is_temporary =
@@ -298,6 +308,7 @@ async fn take_over(dir: PathBuf, bootstrap: String, own: OwnBroker) {
         if !matches!(DataDirState::of(&dir), Ok(DataDirState::Free)) || !is_temporary() {
             continue;
         }
+
         let mut own = own.lock().await;
         match start_or_join(&dir).await {
             Ok(StartedOrJoined::Started(broker)) => {

@@ -29,9 +29,10 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
     if args.html.is_some() && !matches!(args.command, Command::Report { .. }) {
         return Err(usage_error("only `milena cluster report` writes a file: omit --html"));
     }
+
     let dir = &global.data;
     let limit = args.timeout.map_or(TIMEOUT, Duration::from_millis);
-    let silent = |_| {
+    let no_response = |_| {
         anyhow!(
             "the cluster on {} has not answered for {limit:?}: it may still be starting, or \
              running the command. `milena cluster status` shows whether it answers at all, and \
@@ -39,9 +40,10 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
             dir.display()
         )
     };
+
     let deadline = tokio::time::sleep(limit).deadline();
     let mut client =
-        tokio::time::timeout_at(deadline, wait_for_cluster(dir)).await.map_err(silent)??;
+        tokio::time::timeout_at(deadline, wait_for_cluster(dir)).await.map_err(no_response)??;
     if is_change(&args.command) {
         say(&format!("using the cluster on {}", dir.display()));
     }
@@ -52,12 +54,16 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
         client.send(&request).await?;
         client.receive::<Value>().await
     };
+
     let response = match (&args.command, args.timeout) {
         // A scenario has its own timeouts.
         (Command::Play { .. }, None) => ask.await,
-        _ => tokio::time::timeout_at(deadline, ask).await.map_err(silent)?,
+        _ => tokio::time::timeout_at(deadline, ask).await.map_err(no_response)?,
     };
-    show(&args, response.with_context(|| format!("asking the cluster on {}", dir.display()))??)
+
+    // The outer error is that of the connection, and the inner one is the cluster's response.
+    let result = response.with_context(|| format!("asking the cluster on {}", dir.display()))??;
+    show(&args, result)
 }
 
 fn is_change(command: &Command) -> bool {
@@ -78,6 +84,7 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
     let print_either = |text: &str| {
         print(&if args.json { format!("{result}\n") } else { printable(text) }).map(drop)
     };
+
     match &args.command {
         Command::Status {} => {
             let status: ClusterStatus = from_value(result)?;
@@ -104,18 +111,11 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
         Command::Report { .. } => {
             let report: Report = from_value(result["report"].clone())?;
             print_either(&format!("{}\n", report.to_string().trim_end()))?;
+
             if let Some(path) = &args.html {
-                let played = report
-                    .scenarios
-                    .iter()
-                    .map(|played| format!("{} (seed {})", played.scenario, played.seed));
-                let html = milena_check::cluster_report_html(
-                    &report,
-                    &played.collect::<Vec<_>>().join(", "),
-                );
-                std::fs::write(path, html)
-                    .with_context(|| format!("cannot write {}", path.display()))?;
+                write_html(&report, path)?;
             }
+
             return Ok(match report.verdict {
                 Verdict::Passed | Verdict::Slow => Outcome::Done,
                 Verdict::NotTested | Verdict::Incomplete => Outcome::NotTested,
@@ -127,15 +127,27 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
             if let Some(note) = note {
                 say(&note);
             }
+
             let hint = format!("fault {fault} has begun; `milena cluster end {fault}` ends it\n");
             print_either(&if io::stdout().is_terminal() { hint } else { format!("{fault}\n") })?;
         }
         Command::ExpireClient { .. } => {
-            print_either(&format!("members removed: {}\n", result["members"]))?
+            print_either(&format!("members removed: {}\n", result["members"]))?;
         }
         _ => print_either("")?,
     }
     Ok(Outcome::Done)
+}
+
+fn write_html(report: &Report, path: &Path) -> anyhow::Result<()> {
+    let played: Vec<_> = report
+        .scenarios
+        .iter()
+        .map(|played| format!("{} (seed {})", played.scenario, played.seed))
+        .collect();
+
+    let html = milena_check::cluster_report_html(report, &played.join(", "));
+    std::fs::write(path, html).with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Waits for brokers that are starting, and connects to their control port.
@@ -146,6 +158,7 @@ async fn wait_for_cluster(dir: &Path) -> anyhow::Result<ControlClient> {
         if let Some(client) = wait_for_port(dir).await? {
             return Ok(client);
         }
+
         match DataDirState::of(dir)? {
             DataDirState::Busy => {}
             DataDirState::Running(_) => {
@@ -210,6 +223,7 @@ fn brokers(brokers: &[ReportedBroker]) -> String {
         ("LEADERS", Align::Right),
         ("FAULTS", Align::Left),
     ];
+
     let rows = brokers.iter().map(|broker| {
         let role = if broker.controller { "controller" } else { "" };
         [

@@ -14,6 +14,7 @@ pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Ou
     } = admin.describe_metadata_quorum().await?;
     let end =
         voters.iter().find(|voter| voter.id == leader).and_then(|leader| leader.log_end_offset);
+
     let nodes = voters
         .iter()
         .map(|node| ("follower", node))
@@ -29,12 +30,17 @@ pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Ou
             "last_caught_up_timestamp": node.last_caught_up_timestamp,
         })
     });
+
     if args.json {
         let nodes: Vec<_> = rows.collect();
-        return print_lines([
-            json!({ "leader": leader, "leader_epoch": leader_epoch, "high_watermark": high_watermark, "nodes": nodes }),
-        ]);
+        return print_lines([json!({
+            "leader": leader,
+            "leader_epoch": leader_epoch,
+            "high_watermark": high_watermark,
+            "nodes": nodes,
+        })]);
     }
+
     print(&format!("leader {leader}, epoch {leader_epoch}, high watermark {high_watermark}\n"))?;
     print_rows(false, ["node", "role", "log_end_offset", "lag", "directory_id"], rows)
 }
@@ -44,10 +50,17 @@ pub(crate) async fn features(admin: &Admin, args: &FeaturesArgs) -> anyhow::Resu
         let features = admin.describe_features().await?;
         let rows = features.supported.iter().map(|(name, levels)| {
             let level = features.finalized.get(name).unwrap_or(&0);
-            json!({ "feature": name, "level": level, "min": levels.start(), "max": levels.end(), "epoch": features.finalized_epoch })
+            json!({
+                "feature": name,
+                "level": level,
+                "min": levels.start(),
+                "max": levels.end(),
+                "epoch": features.finalized_epoch,
+            })
         });
         return print_rows(args.common.json, ["feature", "level", "min", "max"], rows);
     }
+
     let up = args.upgrade.iter().map(|(name, level)| (name, FeatureUpdate::Upgrade(*level)));
     let down =
         args.downgrade.iter().map(|(name, level)| (name, FeatureUpdate::SafeDowngrade(*level)));
@@ -56,6 +69,7 @@ pub(crate) async fn features(admin: &Admin, args: &FeaturesArgs) -> anyhow::Resu
     if changed.is_empty() {
         return Ok(outcome);
     }
+
     let rows =
         changed.iter().map(|(name, ())| json!({ "feature": name, "changed": !args.dry_run }));
     print_rows(args.common.json, ["feature", "changed"], rows).and(Ok(outcome))
@@ -66,11 +80,14 @@ pub(crate) async fn log_dirs(admin: &Admin, args: &LogDirsArgs) -> anyhow::Resul
     if brokers.is_empty() {
         brokers.extend(admin.describe_cluster().await?.brokers.iter().map(|broker| broker.id));
     }
+
     // A mistyped topic must not look like an empty one.
     admin.describe_topics(&args.topic).await?.all()?;
+
     let (described, outcome) = successes(admin.describe_log_dirs(brokers).await?);
     let dirs =
         described.iter().flat_map(|(broker, dirs)| dirs.iter().map(move |dir| (broker, dir)));
+
     if args.topic.is_empty() && !args.all_topics {
         let rows = dirs.map(|(broker, dir)| {
             json!({
@@ -86,6 +103,7 @@ pub(crate) async fn log_dirs(admin: &Admin, args: &LogDirsArgs) -> anyhow::Resul
         let columns = ["broker", "path", "replicas", "size", "usable", "total", "error"];
         return print_rows(args.common.json, columns, rows).and(Ok(outcome));
     }
+
     let rows = dirs.flat_map(|(broker, dir)| {
         let logs = dir.replicas.iter().filter(|(at, _)| {
             args.all_topics || args.topic.iter().any(|topic| **topic == *at.topic)
@@ -102,6 +120,7 @@ pub(crate) async fn log_dirs(admin: &Admin, args: &LogDirsArgs) -> anyhow::Resul
             })
         })
     });
+
     print_rows(args.common.json, ["broker", "path", "topic", "partition", "size", "lag"], rows)
         .and(Ok(outcome))
 }

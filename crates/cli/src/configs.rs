@@ -43,12 +43,18 @@ async fn describe(
         resources.retain(|resource| !matches!(resource, ConfigResource::BrokerLogger(_)));
         resources.push(ConfigResource::BrokerDefaults);
     }
+
     let (described, outcome) = successes(admin.describe_configs(resources).await?);
     let mut rows = Vec::new();
     for (resource, entries) in &described {
         let is_shown = |entry: &&ConfigEntry| {
-            shows_all
-                || if is_overview { is_set_on(resource, entry.source) } else { !entry.is_default }
+            if shows_all {
+                true
+            } else if is_overview {
+                is_set_on(resource, entry.source)
+            } else {
+                !entry.is_default
+            }
         };
         rows.extend(entries.iter().filter(is_shown).map(|entry| {
             let mut row = identify(resource);
@@ -61,9 +67,11 @@ async fn describe(
             row
         }));
     }
+
     print_rows(is_json, ["type", "name", "source", "key", "value"], rows).and(Ok(outcome))
 }
 
+/// Whether a value is set dynamically on this very resource, rather than inherited.
 fn is_set_on(resource: &ConfigResource, source: ConfigSource) -> bool {
     match source {
         ConfigSource::Default | ConfigSource::StaticBroker => false,
@@ -81,12 +89,22 @@ fn identify(resource: &ConfigResource) -> Value {
 
 async fn alter(admin: &Admin, args: &AlterConfigsArgs) -> anyhow::Result<Outcome> {
     let alterations = args.resources.selected().into_iter().map(|resource| {
-        let mut all =
-            args.delete.iter().fold(ConfigAlteration::new(resource), ConfigAlteration::delete);
-        all = args.set.iter().fold(all, |all, one| all.set(&one.key, &one.value));
-        all = args.append.iter().fold(all, |all, one| all.append(&one.key, &one.value));
-        args.subtract.iter().fold(all, |all, one| all.subtract(&one.key, &one.value))
+        let mut alteration = ConfigAlteration::new(resource);
+        for key in &args.delete {
+            alteration = alteration.delete(key);
+        }
+        for setting in &args.set {
+            alteration = alteration.set(&setting.key, &setting.value);
+        }
+        for setting in &args.append {
+            alteration = alteration.append(&setting.key, &setting.value);
+        }
+        for setting in &args.subtract {
+            alteration = alteration.subtract(&setting.key, &setting.value);
+        }
+        alteration
     });
+
     let (changed, outcome) =
         successes(admin.incremental_alter_configs(alterations).validate_only(args.dry_run).await?);
     for (resource, ()) in changed {
@@ -97,14 +115,18 @@ async fn alter(admin: &Admin, args: &AlterConfigsArgs) -> anyhow::Result<Outcome
 
 pub(crate) async fn alter_topic(admin: &Admin, args: &AlterTopicArgs) -> anyhow::Result<Outcome> {
     let resource = ConfigResource::topic(args.topic.as_str());
-    let deleted = args
-        .delete_config
-        .iter()
-        .fold(ConfigAlteration::new(resource.clone()), ConfigAlteration::delete);
-    let settings = args.config.iter().fold(deleted, |all, one| all.set(&one.key, &one.value));
-    let settings =
-        Some(settings).filter(|_| !args.config.is_empty() || !args.delete_config.is_empty());
+    let mut alteration = ConfigAlteration::new(resource.clone());
+    for key in &args.delete_config {
+        alteration = alteration.delete(key);
+    }
+    for setting in &args.config {
+        alteration = alteration.set(&setting.key, &setting.value);
+    }
+
+    let changes_settings = !args.config.is_empty() || !args.delete_config.is_empty();
+    let settings = changes_settings.then_some(alteration);
     let partitions = args.partitions.map(|total| NewPartitions::new(args.topic.as_str(), total));
+
     // Check the settings first, so that a mistake in them adds no partitions.
     admin.incremental_alter_configs(settings.clone()).validate_only(true).await?.all()?;
     admin.create_partitions(partitions).validate_only(args.dry_run).await?.all()?;
@@ -118,11 +140,10 @@ fn print_change(
     is_json: bool,
 ) -> anyhow::Result<Outcome> {
     if !is_json {
-        return print(&format!(
-            "{} {resource}\n",
-            if is_dry_run { "dry run: can change" } else { "changed" }
-        ));
+        let verb = if is_dry_run { "dry run: can change" } else { "changed" };
+        return print(&format!("{verb} {resource}\n"));
     }
+
     let mut row = identify(resource);
     row["changed"] = json!(!is_dry_run);
     print_lines([row])

@@ -27,11 +27,13 @@ pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Ou
         // must see what other clients see.
         global.set_bootstrap(broker.bootstrap);
     }
+
     let report = Cluster::with(&global, async |cluster| {
         let doctor = client::doctor(cluster, &args.properties.properties);
         doctor.topics(&args.topics).groups(&args.groups).run().await.map_err(client::usage)
     })
     .await?;
+
     print(&if args.json {
         serde_json::to_string(&report)? + "\n"
     } else {
@@ -42,9 +44,8 @@ pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Ou
 
 /// Whether a command has failed because it could not connect or log in, or got no response in time.
 pub(crate) fn can_explain(error: &anyhow::Error) -> bool {
-    error.chain().filter_map(|cause| cause.downcast_ref::<milena::Error>()).any(|error| match error
-        .kind()
-    {
+    let mut client_errors = error.chain().filter_map(|cause| cause.downcast_ref::<milena::Error>());
+    client_errors.any(|error| match error.kind() {
         ErrorKind::Unreachable | ErrorKind::NotAuthenticated => true,
         // With an error code, a broker has responded and has named the cause.
         ErrorKind::Timeout => error.code().is_none(),
@@ -64,16 +65,19 @@ fn render(report: &Report) -> String {
         ("METADATA", Right),
     ];
     let mut text = table(columns, report.endpoints.iter().map(|endpoint| row(endpoint, report)));
+
     for finding in &report.findings {
         text += "\n";
         text += &paragraph(&finding.severity.as_str().to_uppercase(), &finding.summary);
         text += &paragraph("  effect", &finding.effect);
         text += &paragraph("  to do", &finding.remedy);
     }
+
     text += "\n";
     for skipped in &report.skipped {
         text += &paragraph("SKIPPED", &format!("{}: {}", skipped.check, skipped.reason));
     }
+
     let faults =
         report.findings.iter().filter(|finding| finding.severity == Severity::Fault).count();
     let cluster =
@@ -85,6 +89,7 @@ fn render(report: &Report) -> String {
         report.findings.len() - faults,
         report.skipped.len()
     );
+
     let unchecked = unchecked(report);
     if !unchecked.is_empty() {
         text += &paragraph("not checked:", &unchecked.join("; "));
@@ -111,14 +116,18 @@ fn unchecked(report: &Report) -> Vec<&str> {
 fn row(endpoint: &Endpoint, report: &Report) -> [String; 8] {
     let has_several_ips =
         report.endpoints.iter().filter(|other| other.address == endpoint.address).count() > 1;
-    let ip =
-        endpoint.ip.filter(|_| has_several_ips).map(|ip| format!(" [{ip}]")).unwrap_or_default();
+    let ip = match endpoint.ip {
+        Some(ip) if has_several_ips => format!(" [{ip}]"),
+        _ => String::new(),
+    };
+
     let broker = format!("broker {}", node_list(&endpoint.advertised_by));
     let role = match (endpoint.is_bootstrap, endpoint.advertised_by.is_empty()) {
         (true, true) => "bootstrap".to_owned(),
         (true, false) => format!("bootstrap, {broker}"),
         (false, _) => broker,
     };
+
     let cell = |kind| {
         let failure = endpoint.failure.as_ref().filter(|failure| failure.step == kind);
         match (endpoint.steps.iter().find(|step| step.kind == kind), failure) {
@@ -127,6 +136,7 @@ fn row(endpoint: &Endpoint, report: &Report) -> [String; 8] {
             (None, None) => "-".to_owned(),
         }
     };
+
     [
         format!("{}{ip}", endpoint.address),
         role,

@@ -40,6 +40,7 @@ impl EarlyExit {
         {
             return false;
         }
+
         let addresses: Vec<_> = view.cluster.nodes().map(ToString::to_string).collect();
         for address in addresses {
             if !matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Err(_))) {
@@ -61,7 +62,9 @@ impl EarlyExit {
     ) -> anyhow::Result<T> {
         tokio::select! {
             result = command => result,
-            reason = self.reason.wait() => Err(milena::Error::new(ErrorKind::Unreachable, reason.as_str()).into()),
+            reason = self.reason.wait() => {
+                Err(milena::Error::new(ErrorKind::Unreachable, reason.as_str()).into())
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! [`FeedLines`]: reads the files of `milena check --feed` and `--preload`, whose lines have the formats of `milena produce`.
+//! [`FeedLines`]: reads the files of `milena check --feed` and `--preload`, whose lines have the
+//! formats of `milena produce`.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,7 @@ impl FeedReader for FeedLines {
     ) -> anyhow::Result<FeedFile> {
         let text =
             std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+
         let schema = |files: &[(String, PathBuf)]| {
             files
                 .iter()
@@ -40,23 +42,27 @@ impl FeedReader for FeedLines {
             key_schema: schema(&args.feed_key_schemas)?,
             value_schema: schema(&args.feed_schemas)?,
         };
+
         // A line that does not fit its schema must be reported now, with its number.
         let local = |schema: &Option<ParsedSchema>| {
             schema.clone().map(|schema| JsonEncoder::local(schema, None)).transpose()
         };
         let mut encoder =
             RecordEncoder::with_encoders(local(&file.key_schema)?, local(&file.value_schema)?);
+
         let lines = text.strip_suffix(b"\n").unwrap_or(&text).split(|byte| *byte == b'\n');
         let lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line));
         let format = args
             .feed_format
             .unwrap_or_else(|| detect_format(lines.clone().find(|line| !line.is_empty())));
         let separator = args.key_separator.as_deref();
+
         for (line, number) in lines.zip(1_u64..) {
             *lines_before += 1;
             if line.is_empty() {
                 continue;
             }
+
             let place = || format!("line {number} of {}", path.display());
             let (record, partition) = match format {
                 FeedFormat::Values => (parse_value(line, separator, *lines_before), None),
@@ -66,9 +72,11 @@ impl FeedReader for FeedLines {
             file.records.push(record);
             file.source_partitions.push(partition);
         }
+
         if file.records.is_empty() {
             bail!("{} has no lines", path.display());
         }
+
         if let Some(separator) = separator
             && format == FeedFormat::Values
             && memchr::memmem::find(&text, separator.as_bytes()).is_none()
@@ -97,35 +105,34 @@ impl FeedReader for FeedLines {
 fn parse_record(file: &FeedFile, line: &[u8]) -> anyhow::Result<(NewRecord, Option<i32>)> {
     let format =
         LineFormat::Json.with_schemas(file.key_schema.is_some(), file.value_schema.is_some());
-    let option_for = |part| if part == "key" { "--feed-key-schema" } else { "--feed-schema" };
     let LineRecord { key, value, headers, partition, .. } =
-        format.parse(line).map_err(|error| match error {
-            LineError::NeedsSchema(part) => {
-                anyhow!(
-                    "the {part} was decoded with a schema: add --schema-registry and {} {}=FILE",
-                    option_for(part),
-                    file.topic
-                )
-            }
-            LineError::NeedsJson(part) => {
-                anyhow!(
-                    "the {part} is bytes, but {} needs JSON: take the sample with \
-                --schema-registry URL",
-                    option_for(part)
-                )
-            }
-            LineError::NotRecord(error) => {
-                anyhow!(
-                    "not a record as `milena consume --json` prints it ({error}). If the lines are \
-                values, add --feed-format values"
-                )
-            }
-            error => error.into(),
-        })?;
+        format.parse(line).map_err(|error| explain(error, &file.topic))?;
+
     let own = |bytes: Option<Cow<'_, [u8]>>| bytes.map(|bytes| bytes.into_owned().into());
     let headers =
         headers.into_iter().map(|header| (header.key.into_owned(), own(header.value))).collect();
     Ok((NewRecord { key: own(key), value: own(value), headers, timestamp: None }, partition))
+}
+
+/// Replaces the advice of an error, which is meant for `milena produce`, by that for a check.
+fn explain(error: LineError, topic: &str) -> anyhow::Error {
+    let option_for = |part| if part == "key" { "--feed-key-schema" } else { "--feed-schema" };
+
+    match error {
+        LineError::NeedsSchema(part) => anyhow!(
+            "the {part} was decoded with a schema: add --schema-registry and {} {topic}=FILE",
+            option_for(part)
+        ),
+        LineError::NeedsJson(part) => anyhow!(
+            "the {part} is bytes, but {} needs JSON: take the sample with --schema-registry URL",
+            option_for(part)
+        ),
+        LineError::NotRecord(error) => anyhow!(
+            "not a record as `milena consume --json` prints it ({error}). If the lines are \
+             values, add --feed-format values"
+        ),
+        error => error.into(),
+    }
 }
 
 fn detect_format(first_line: Option<&[u8]>) -> FeedFormat {
@@ -150,6 +157,7 @@ fn encode(encoder: &mut RecordEncoder, record: &NewRecord) -> Result<NewRecord, 
     let value = record.value.as_deref().map(Cow::Borrowed);
     let headers =
         record.headers.iter().filter(|(name, _)| !encoder.replaces_header(name)).cloned().collect();
+
     let line = LineRecord { key, value, ..LineRecord::default() };
     let (key, value) = encoder.encode(&line)?;
     let own = |bytes: Option<&[u8]>| bytes.map(|bytes| bytes.to_vec().into());

@@ -118,7 +118,8 @@ fn check_consume(args: &ConsumeArgs) -> Vec<String> {
         && (format.contains('{') || format.bytes().all(|byte| byte.is_ascii_alphabetic()))
     {
         texts.push(format!(
-            r"-f prints the text `{format}` for each record: use tokens as in -f '%k %s\n', or --json"
+            "-f prints the text `{format}` for each record: use tokens as in -f '%k %s\\n', or \
+             --json"
         ));
     }
     texts
@@ -132,6 +133,7 @@ fn check_timestamp(millis: i64) -> Option<String> {
     ]
     .into_iter()
     .find(|(_, meant)| PLAUSIBLE_TIMESTAMPS.contains(meant))?;
+
     let time = Timestamp::from_millisecond(meant).ok()?;
     Some(format!(
         "the timestamp {millis} looks like {unit}, but Kafka counts milliseconds: for {time}, \
@@ -158,9 +160,15 @@ fn check_duration(setting: &Property) -> Option<String> {
     const HOUR: u32 = 3_600;
     const DAY: u32 = 24 * HOUR;
 
-    let millis: u32 = setting.value.parse().ok().filter(|_| setting.key.ends_with(".ms"))?;
+    if !setting.key.ends_with(".ms") {
+        return None;
+    }
+
+    // A round number of seconds or minutes is probably meant as it is.
+    let millis: u32 = setting.value.parse().ok()?;
     let is_hours = millis.is_multiple_of(HOUR) && !millis.is_multiple_of(1_000);
     let is_days = millis.is_multiple_of(DAY) && !millis.is_multiple_of(60_000);
+
     let key = &setting.key;
     (is_hours || is_days).then(|| {
         format!(
@@ -230,23 +238,22 @@ impl InputHints {
         }
 
         let text = match format {
-            LineFormat::Text { key: KeyRule::Separator(separator), .. } => {
-                if memchr::memmem::find(line, separator).is_none() {
-                    self.lines_without_separator += 1;
-                    if self.lines_without_separator < LINES_BEFORE_HINT {
-                        return None;
-                    }
-                    Some(lacking_separator(
-                        &format!("none of the first {} lines", count(LINES_BEFORE_HINT)),
-                        separator,
-                    ))
-                } else {
-                    let is_object = line.starts_with(b"{")
-                        && serde_json::from_slice::<IgnoredAny>(line).is_ok();
-                    let text = "-K cuts the JSON object of a line in two: to use one of its \
-                        fields as the key, write --json-key FIELD";
-                    is_object.then(|| text.to_owned())
+            LineFormat::Text { key: KeyRule::Separator(separator), .. }
+                if memchr::memmem::find(line, separator).is_none() =>
+            {
+                self.lines_without_separator += 1;
+                if self.lines_without_separator < LINES_BEFORE_HINT {
+                    return None;
                 }
+                let lines = format!("none of the first {} lines", count(LINES_BEFORE_HINT));
+                Some(lacking_separator(&lines, separator))
+            }
+            LineFormat::Text { key: KeyRule::Separator(_), .. } => {
+                let is_object =
+                    line.starts_with(b"{") && serde_json::from_slice::<IgnoredAny>(line).is_ok();
+                let text = "-K cuts the JSON object of a line in two: to use one of its fields as \
+                    the key, write --json-key FIELD";
+                is_object.then(|| text.to_owned())
             }
             LineFormat::Text { .. } => {
                 let text = "the lines look like the output of `consume --json`, but are sent as \
@@ -257,6 +264,7 @@ impl InputHints {
                 check_timestamp(record.timestamp?)
             }
         };
+
         self.is_done = true;
         text.as_deref().map(hint)
     }

@@ -17,10 +17,12 @@ pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> Result<Outcome>
     check(args)?;
     let stop = Stop::listen()?;
     let mut cluster = open_cluster(global, args).await?;
+
     let played = tokio::select! {
         played = play_in_terminal(&mut cluster, args) => played.map(|()| Outcome::Done),
         () = stop.asked(1) => Ok(Outcome::Interrupted),
     };
+
     let closed = tokio::select! {
         closed = cluster.close(say) => closed,
         () = stop.asked(2) => Ok(()),
@@ -51,6 +53,8 @@ fn check(args: &IncidentArgs) -> Result<()> {
             "--fault-at {fault_at:?} must be less than --duration {duration:?}"
         )));
     }
+
+    // Try to open the file of the plot, but leave no empty file behind.
     let is_new = !args.svg.exists();
     let opened = OpenOptions::new().append(true).create(true).open(&args.svg);
     opened.with_context(|| format!("cannot write {} (--svg)", args.svg.display()))?;

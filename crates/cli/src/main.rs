@@ -84,6 +84,7 @@ pub(crate) enum Outcome {
 fn main() -> ExitCode {
     let cli = Cli::from_command_line();
     init_log(&cli);
+
     let outcome = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -94,6 +95,7 @@ fn main() -> ExitCode {
             runtime.shutdown_background();
             outcome
         });
+
     match outcome {
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Failed) => ExitCode::FAILURE,
@@ -205,17 +207,20 @@ fn init_log(cli: &Cli) {
         (Command::Check(_), _) => "error",
         // The page reports unreachable brokers.
         (Command::Ui(_), _) => {
-            "error,milena::security=warn,milena_storage=warn,milena_broker::node::remembered_settings=warn"
+            "error,milena::security=warn,milena_storage=warn,\
+             milena_broker::node::remembered_settings=warn"
         }
         // Only the log reports truncated logs of the embedded broker, retries without an end,
         // resets and missing topics.
         _ => {
-            "error,milena::security=warn,milena_storage=warn,milena_core::warnings=warn,milena_core::consumer=warn,\
-             milena_broker::node::remembered_settings=warn"
+            "error,milena::security=warn,milena_storage=warn,milena_core::warnings=warn,\
+             milena_core::consumer=warn,milena_broker::node::remembered_settings=warn"
         }
     };
+
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
     let initial = filter.to_string();
+
     // Ignore errors: if the terminal is closed, reporting the error would panic.
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -224,6 +229,7 @@ fn init_log(cli: &Cli) {
     let log = log.log_internal_errors(false).with_filter_reloading();
     let handle = log.reload_handle();
     log.finish().with(SecurityWarningsOnce::default()).init();
+
     milena_broker::config::on_log_levels(move |changed| {
         drop(handle.reload(EnvFilter::new(format!("{initial},{changed}"))));
     });

@@ -23,6 +23,7 @@ pub(crate) fn print_completions(shell: Shell) -> anyhow::Result<Outcome> {
 pub(crate) fn write_man_pages(dir: &Path) -> anyhow::Result<Outcome> {
     let mut command = Cli::command().disable_help_subcommand(true);
     command.build();
+
     fs::create_dir_all(dir)
         .and_then(|()| write_pages(&command, dir))
         .with_context(|| format!("cannot write the man pages to {}", dir.display()))?;
@@ -33,9 +34,11 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     let man = Man::new(command.clone()).source(concat!("milena ", env!("CARGO_PKG_VERSION")));
     let mut page = Vec::new();
     man.render(&mut page)?;
+
     // The examples are a table, so `man` must not fill their lines.
     let page =
         String::from_utf8_lossy(&page).replace(".SH EXTRA\nExamples:\n", ".SH EXAMPLES\n.nf\n");
     fs::write(dir.join(man.get_filename()), page)?;
+
     command.get_subcommands().try_for_each(|command| write_pages(command, dir))
 }

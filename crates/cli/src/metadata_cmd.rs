@@ -24,16 +24,17 @@ pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<
     let stop = Stop::listen()?;
     let overrides = &args.properties.properties;
     Cluster::with(global, async |cluster| {
-        let admin =
-            client::admin(cluster, overrides, if args.watch { Scope::Watched } else { Scope::Shown })?;
+        let scope = if args.watch { Scope::Watched } else { Scope::Shown };
+        let admin = client::admin(cluster, overrides, scope)?;
         let metadata = admin.metadata();
-        let show_result = tokio::select! {
+
+        let shown = tokio::select! {
             error = metadata.authentication_failed() => Err(error.into()),
-            show_result = show(&admin, args, client::api_timeout(cluster, overrides)) => show_result,
+            shown = show(&admin, args, client::api_timeout(cluster, overrides)) => shown,
             () = stop.asked(1) => Ok(()),
         };
         admin.close().await;
-        show_result.map(|()| Outcome::Done)
+        shown.map(|()| Outcome::Done)
     })
     .await
 }
@@ -48,6 +49,7 @@ async fn show(
     if args.watch {
         return watch(&metadata, args).await;
     }
+
     let view = tokio::time::timeout(metadata_timeout, metadata.changed(0)).await.map_err(|_| {
         let failure = metadata.view().last_failure.clone();
         let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
@@ -57,11 +59,13 @@ async fn show(
         );
         milena::Error::new(ErrorKind::Unreachable, text)
     })?;
+
     if let Some(missing) = args.topics.iter().find(|topic| view.cluster.topic(topic).is_none()) {
         return Err(anyhow!(
             "there is no topic {missing}. `milena topics list` shows the existing ones"
         ));
     }
+
     let age = metadata.age(&view);
     let mut out = Sink::stdout();
     let text = if args.json {
@@ -69,6 +73,7 @@ async fn show(
     } else {
         format!("{}{}", heading(&view, age), tables(&view.cluster, args))
     };
+
     out.print(|out| out.write_all(text.as_bytes()))?;
     out.flush()?;
     Ok(())
@@ -80,11 +85,13 @@ async fn watch(metadata: &MetadataWatch, args: &MetadataArgs) -> anyhow::Result<
     let mut out = Sink::stdout();
     let mut last_printed = String::new();
     let mut version = 0;
+
     loop {
         let _ = tokio::time::timeout(POLL_INTERVAL, metadata.changed(version)).await;
         let refreshes = metadata.take_refreshes();
         let view = metadata.view();
         version = view.version;
+
         let tables = tables(&view.cluster, args);
         let changed = tables != last_printed && !view.cluster.is_bootstrap();
         let last = refreshes.len().saturating_sub(1);
@@ -104,6 +111,7 @@ async fn watch(metadata: &MetadataWatch, args: &MetadataArgs) -> anyhow::Result<
                 return Ok(());
             }
         }
+
         if !refreshes.is_empty() {
             if changed {
                 last_printed = tables;
@@ -124,17 +132,23 @@ fn refresh_line(refresh: &RefreshReport, since_start: Duration) -> String {
         None => format!("version {}", refresh.version),
         Some(error) => format!("failed: {error}"),
     };
+
     let at = since_start.as_secs_f64();
     let took = refresh.took.as_secs_f64() * 1000.0;
     format!("{at:8.3} s  refresh{scope}: {}; took {took:.1} ms; {outcome}\n", refresh.reason)
 }
 
 fn refresh_as_json(refresh: &RefreshReport) -> Value {
+    let topics = refresh
+        .topics
+        .as_ref()
+        .map(|topics| topics.iter().map(ToString::to_string).collect::<Vec<_>>());
+
     json!({
         "reason": refresh.reason.to_string(),
         "took_ms": refresh.took.as_secs_f64() * 1000.0,
         "partial": refresh.partial,
-        "topics": refresh.topics.as_ref().map(|topics| topics.iter().map(ToString::to_string).collect::<Vec<_>>()),
+        "topics": topics,
         "version": refresh.version,
         "error": refresh.error.as_deref(),
     })
@@ -147,6 +161,7 @@ fn heading(view: &MetadataView, age: Duration) -> String {
 
 fn tables(cluster: &View, args: &MetadataArgs) -> String {
     let controller = cluster.controller().map(|node| node.id);
+
     let columns = [
         ("NODE", Align::Right),
         ("HOST", Align::Left),
@@ -154,6 +169,7 @@ fn tables(cluster: &View, args: &MetadataArgs) -> String {
         ("RACK", Align::Left),
         ("ROLE", Align::Left),
     ];
+
     let rows = cluster.nodes().map(|node| {
         let role = if controller == Some(node.id) { "controller" } else { "" };
         let rack = node.rack.as_deref().unwrap_or_default();
@@ -166,6 +182,7 @@ fn tables(cluster: &View, args: &MetadataArgs) -> String {
         ]
     });
     let nodes = table(columns, rows);
+
     let columns = [
         ("TOPIC", Align::Left),
         ("PARTITION", Align::Right),
@@ -188,6 +205,7 @@ fn tables(cluster: &View, args: &MetadataArgs) -> String {
             ]
         })
         .collect();
+
     if rows.is_empty() {
         format!("{nodes}\nno topics\n")
     } else {
@@ -207,9 +225,15 @@ fn partitions<'a>(
 
 fn as_json(view: &MetadataView, age: Duration, args: &MetadataArgs) -> Value {
     let cluster = &view.cluster;
-    let nodes = cluster.nodes().map(
-        |node| json!({ "id": node.id, "host": &*node.host, "port": node.port, "rack": node.rack.as_deref() }),
-    );
+    let nodes = cluster.nodes().map(|node| {
+        json!({
+            "id": node.id,
+            "host": &*node.host,
+            "port": node.port,
+            "rack": node.rack.as_deref(),
+        })
+    });
+
     let wanted =
         |name: &str| args.topics.is_empty() || args.topics.iter().any(|topic| topic == name);
     let topics = cluster.topics().filter(|topic| wanted(&topic.name)).map(|topic| {
@@ -230,6 +254,7 @@ fn as_json(view: &MetadataView, age: Duration, args: &MetadataArgs) -> Value {
             "partitions": partitions.collect::<Vec<_>>(),
         })
     });
+
     json!({
         "cluster_id": cluster.cluster_id().map(ToString::to_string),
         "version": view.version,

@@ -27,6 +27,7 @@ pub(crate) async fn list_offsets(
         .list_offsets(partitions.iter().map(|partition| (partition.clone(), spec)))
         .await?
         .all()?;
+
     Ok(partitions
         .iter()
         .zip(found)
@@ -45,6 +46,7 @@ pub(crate) async fn log_ranges(
 ) -> anyhow::Result<Vec<Range<i64>>> {
     let starts = list_offsets(admin, partitions, OffsetSpec::Earliest).await?;
     let ends = list_offsets(admin, partitions, OffsetSpec::Latest).await?;
+
     let range_of = |partition| match (starts.get(partition), ends.get(partition)) {
         (Some(start), Some(end)) if start <= end => Ok(*start..*end),
         _ => Err(anyhow::anyhow!("the leader of {partition} returned no valid offsets")),
@@ -69,12 +71,14 @@ pub(crate) async fn select_partitions(
     for (name, described) in admin.describe_topics(&names).await? {
         topics.insert(name.clone(), described.map_err(|error| topic_error(&name, error))?);
     }
+
     let mut selected = BTreeSet::new();
     for TopicSelector { topic, partitions } in selectors {
         let Some(ids) = partitions else {
             selected.extend(partitions_of(&topics[topic]));
             continue;
         };
+
         let count = topics[topic].partitions.len();
         for id in ids {
             let exists = usize::try_from(*id).is_ok_and(|id| id < count);

@@ -36,6 +36,7 @@ pub(crate) async fn run(global: &Global, command: QuotasCommand) -> anyhow::Resu
             keys.iter().fold(QuotaAlteration::new(clients.entity()), QuotaAlteration::remove),
         ),
     };
+
     let entity = clients.entity();
     let alter = async |admin: &Admin| {
         let altered =
@@ -51,6 +52,7 @@ async fn list(admin: &Admin, args: &ListQuotasArgs) -> anyhow::Result<Outcome> {
         .describe_client_quotas(args.clients.entity())
         .await
         .context("cannot list the quotas")?;
+
     if args.json {
         return print_lines(entities.iter().map(|(entity, quotas)| {
             let parts =
@@ -58,10 +60,12 @@ async fn list(admin: &Admin, args: &ListQuotasArgs) -> anyhow::Result<Outcome> {
             json!({ "entity": parts.collect::<Map<_, _>>(), "quotas": quotas })
         }));
     }
+
     if entities.is_empty() {
         say("no quotas found; set one with `milena quotas set`");
         return Ok(Outcome::Done);
     }
+
     let rows = entities.iter().flat_map(|(entity, quotas)| {
         quotas.iter().map(|(key, rate)| [entity.to_string(), key.clone(), rate.to_string()])
     });

@@ -44,6 +44,7 @@ impl RegistrySettings {
             .cloned()
             .collect();
         given.extend(url.schema_registry.as_deref().map(|url| Property::new(URL, url)));
+
         let origin = if given.iter().any(|setting| setting.key == URL) {
             UrlOrigin::CommandLine
         } else if global.settings.of_registry().any(|setting| setting.key == URL) {
@@ -51,6 +52,7 @@ impl RegistrySettings {
         } else {
             UrlOrigin::None
         };
+
         Self { settings: global.settings.of_registry().cloned().chain(given).collect(), origin }
     }
 
@@ -68,6 +70,7 @@ impl RegistrySettings {
         {
             return Ok(self);
         }
+
         let Ok(port) = ControlPort::find(&global.data) else { return Ok(self) };
         let connected =
             timeout(CONTROL_TIMEOUT, ControlClient::connect(&port)).await.with_context(|| {
@@ -76,6 +79,7 @@ impl RegistrySettings {
                     global.data.display()
                 )
             })?;
+
         // The connection fails if a killed cluster has left its file behind.
         if let Ok(control) = connected
             && let Some(url) = control.schema_registry_url()

@@ -32,10 +32,12 @@ pub(crate) async fn run(global: &Global, args: &ReplayArgs) -> anyhow::Result<Ou
     if let Some(reason) = Cluster::without_data(global) {
         bail!("there is no topic {}: {reason}", args.topic);
     }
+
     Cluster::with(global, async |cluster| {
         let settings = |kind| args.properties.of(kind);
         let mut producer_settings = settings(ClientKind::Producer);
         producer_settings.push(Property::new("acks", "all"));
+
         let mut replay = Replay {
             args,
             admin: client::admin(cluster, &settings(ClientKind::Admin), Scope::Requests)?,
@@ -74,10 +76,12 @@ impl Replay<'_> {
                 .iter()
                 .map(move |info| (TopicPartition::new(topic.as_str(), info.partition), place))
         };
+
         let mut starts = self.consumer.offsets_for(all_at(StartAt::Beginning)).await?;
         // A record that fails again returns to this topic. With fixed ends, it cannot circle
         // forever.
         let ends = self.consumer.offsets_for(all_at(StartAt::End)).await?;
+
         let committed =
             self.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
         let mut uncommitted = BTreeMap::new();
@@ -91,9 +95,11 @@ impl Replay<'_> {
         if !uncommitted.is_empty() {
             self.check_never_replayed(&uncommitted).await?;
         }
+
         // This renews the offsets of all partitions, even if the run stops at the first one. And if
         // the group refuses commits, the command fails before it has sent anything.
         self.admin.alter_group_offsets(group, starts.clone()).await?.all()?;
+
         for ((partition, start), end) in starts.into_iter().zip(ends.into_values()) {
             self.replay_partition(&partition, start, end).await?;
         }
@@ -121,11 +127,13 @@ impl Replay<'_> {
                 (StartAt::End, format!("offsets.retention.minutes cannot be read ({error})"))
             }
         };
+
         let mut old = self
             .consumer
             .offsets_for(starts.keys().map(|partition| (partition.clone(), recent)))
             .await?;
         old.retain(|partition, first_recent| starts.get(partition) < Some(first_recent));
+
         // The advice names only these partitions, because a reset of the others would repeat their
         // dead letters.
         let old =
@@ -145,6 +153,7 @@ impl Replay<'_> {
         let brokers = self.admin.describe_cluster().await?.brokers;
         let resources = brokers.iter().map(|broker| ConfigResource::Broker(broker.id));
         let settings = self.admin.describe_configs(resources).await?.all()?.concat();
+
         let entries =
             settings.into_iter().filter(|entry| entry.name == "offsets.retention.minutes");
         let minutes = entries.filter_map(|entry| entry.value?.parse::<u32>().ok()).min();
@@ -161,6 +170,7 @@ impl Replay<'_> {
         while position < end {
             let letters = self.consumer.poll().await?.context("the consumer was closed")?;
             position = letters.next_offset.min(end);
+
             let mut failure = None;
             for letter in &letters {
                 let letter = letter?;
@@ -176,6 +186,7 @@ impl Replay<'_> {
                 }
                 self.count += 1;
             }
+
             self.admin
                 .alter_group_offsets(&self.args.group, [(partition.clone(), position)])
                 .await?
@@ -197,6 +208,7 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
     let partition = error_header(letter, "partition")?
         .parse()
         .context("its original partition is not a number")?;
+
     let all_headers = Vec::from_iter(&letter.headers);
     let mut headers = Vec::new();
     for header in &all_headers {
@@ -205,6 +217,7 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
             headers.push(Header { key, value: header.value.as_deref() });
         }
     }
+
     // Without its headers, a record can be undecodable, because its schema id may have been in one.
     ensure!(
         error_header(letter, "copy").is_ok_and(|copy| copy == "complete"),
@@ -214,6 +227,7 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
          consume {topic} -p {partition} -o OFFSET -c 1 --json --raw | milena produce {topic} \
          --json --raw`"
     );
+
     let record =
         Record { key: letter.key.as_deref(), value: letter.value.as_deref(), ..Record::to(&topic) };
     producer.send(record.partition(partition).headers(&headers)).await?.await?;

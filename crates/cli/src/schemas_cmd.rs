@@ -35,6 +35,7 @@ pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Re
              schema.registry.url",
         )
     })?;
+
     if matches!(command, SchemasCommand::Register(_) | SchemasCommand::Delete { .. }) {
         say(&format!("using the schema registry at {}", registry.url()));
     }
@@ -80,6 +81,7 @@ async fn run_command(
                     json!({"subject": subject, "versions": versions, "permanent": permanent}),
                 ]);
             }
+
             let noun = if versions.len() == 1 { "version" } else { "versions" };
             let numbers = versions.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
             print(&format!(
@@ -103,10 +105,12 @@ async fn list(
         subjects.sort();
         subjects.into_iter().map(|subject| (subject, Version::Latest)).collect()
     };
+
     if wanted.is_empty() && !is_json {
         say("there are no subjects; add one with `milena schemas register SUBJECT FILE`");
         return Ok(Outcome::Done);
     }
+
     let mut rows = Vec::new();
     let mut outcome = Outcome::Done;
     for chunk in wanted.chunks(CONCURRENT_REQUESTS) {
@@ -126,12 +130,19 @@ async fn list(
             }
         }
     }
+
     print_rows(is_json, ["subject", "version", "id", "format"], rows)?;
     Ok(outcome)
 }
 
 fn row(SchemaVersion { subject, version, id, schema }: &SchemaVersion) -> Value {
-    json!({"subject": subject, "version": version, "id": id, "format": schema.format, "references": schema.references})
+    json!({
+        "subject": subject,
+        "version": version,
+        "id": id,
+        "format": schema.format,
+        "references": schema.references,
+    })
 }
 
 fn title(SchemaVersion { subject, version, id, .. }: &SchemaVersion) -> String {
@@ -145,11 +156,13 @@ fn show(mut object: Value, title: &str, schema: &Schema, is_json: bool) -> anyho
         object["schema"] = json!(schema.text);
         return print_lines([object]);
     }
+
     let mut about = format!("{title}, {}", schema.format);
     for Reference { name, subject, version } in &schema.references {
         about.push_str(&format!(", --reference {name}={subject}:{version}"));
     }
     say(&about);
+
     let newline = if schema.text.ends_with('\n') { "" } else { "\n" };
     print(&format!("{}{newline}", schema.text))
 }
@@ -163,6 +176,7 @@ async fn register(
         Some(parsed) => registry.register_imports(&parsed).await?,
         None => read(registry, args).await?,
     };
+
     registry.register(&args.subject, &schema).await?;
     let found = registry.look_up(&args.subject, &schema).await?;
     if is_json {
@@ -186,6 +200,7 @@ async fn check(
              likewise for each other import"
         );
     }
+
     let schema = read(registry, args).await?;
     // Parse the schema here, because some registries do not parse the schema for a subject without
     // versions.
@@ -194,11 +209,13 @@ async fn check(
         .await
         .and_then(|parsed| parsed.check_names())
         .with_context(|| args.file.display().to_string())?;
+
     let is_new = !has_subject(registry, subject).await?;
     let reasons = match registry.check(subject, &schema).await {
         Err(error) if is_new && error.kind() == ErrorKind::NotFound => Vec::new(),
         reasons => reasons?,
     };
+
     if is_json {
         print_lines([
             json!({"subject": subject, "compatible": reasons.is_empty(), "reasons": reasons}),
@@ -215,6 +232,7 @@ async fn check(
             lines.concat()
         )))?;
     }
+
     Ok(if reasons.is_empty() { Outcome::Done } else { Outcome::Failed })
 }
 
@@ -224,7 +242,10 @@ fn with_local_imports(args: &SchemaFileArgs) -> anyhow::Result<Option<ParsedSche
     let applies = args.references.is_empty()
         && args.format.is_none_or(|format| format == Format::Protobuf)
         && Format::of_path(&args.file) == Some(Format::Protobuf);
-    Ok(applies.then(|| args.includes.read(&args.file)).transpose()?)
+    if !applies {
+        return Ok(None);
+    }
+    Ok(Some(args.includes.read(&args.file)?))
 }
 
 /// Reads the file, and finds the versions of its references.
@@ -234,11 +255,13 @@ async fn read(registry: &SchemaRegistry, args: &SchemaFileArgs) -> anyhow::Resul
     let format = format.ok_or_else(|| {
         usage_error(format!("{name} does not end in .avsc, .proto or .json: add --format"))
     })?;
+
     let mut text = String::new();
     File::open(&args.file)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
         .with_context(|| format!("cannot read {name}"))?;
     ensure!(text.len() as u64 <= FILE_BYTES_MAX, "{name} is too large for a schema");
+
     let mut schema = Schema::new(format, text);
     for ReferenceArg { name, subject, version } in &args.references {
         let found = registry

@@ -88,7 +88,14 @@ pub(crate) struct SettingsFile {
     pub(crate) misspelt_bootstrap: Option<String>,
     /// Whether the file has an entry that is no setting of any client.
     has_unknown_entry: bool,
-    settings: Vec<(Property, Vec<ClientKind>)>,
+    settings: Vec<FileSetting>,
+}
+
+#[derive(Clone, Debug)]
+struct FileSetting {
+    property: Property,
+    /// The kinds of clients that have this setting.
+    clients: Vec<ClientKind>,
 }
 
 impl SettingsFile {
@@ -111,10 +118,10 @@ impl SettingsFile {
     pub(crate) fn read_login(path: &Path) -> anyhow::Result<Self> {
         let mut settings = Vec::new();
         for (key, value) in properties::read(path)? {
-            let setting = Property { key, value };
-            if LOGIN_SETTINGS.contains(&setting.key.as_str()) {
-                let clients = properties::clients_of(&setting.key)?;
-                settings.push((setting, clients));
+            let property = Property { key, value };
+            if LOGIN_SETTINGS.contains(&property.key.as_str()) {
+                let clients = properties::clients_of(&property.key)?;
+                settings.push(FileSetting { property, clients });
             }
         }
         Ok(Self { settings, ..Self::default() })
@@ -126,12 +133,14 @@ impl SettingsFile {
         for (key, value) in &pairs {
             providers.set(key, value)?;
         }
+
         for (number, (key, value)) in (1..).zip(pairs) {
             let value = Zeroizing::new(value);
             // The command needs no class to read and write records.
             if key.ends_with("serializer") || key.starts_with("config.providers") {
                 continue;
             }
+
             if is_misspelt_bootstrap(&key) {
                 let is_printable = printable_name(&key) == key;
                 file.misspelt_bootstrap =
@@ -151,7 +160,8 @@ impl SettingsFile {
                     if key == "bootstrap.servers" {
                         file.bootstrap = Some(value);
                     } else {
-                        file.settings.push((Property { key, value }, clients));
+                        file.settings
+                            .push(FileSetting { property: Property { key, value }, clients });
                     }
                 }
                 // The text may be a line of a private key or a password, so the warning must not
@@ -175,7 +185,7 @@ impl SettingsFile {
     /// No client has the setting.
     pub(crate) fn add_default(&mut self, setting: Property) -> anyhow::Result<()> {
         let clients = properties::clients_of(&setting.key)?;
-        self.settings.insert(0, (setting, clients));
+        self.settings.insert(0, FileSetting { property: setting, clients });
         Ok(())
     }
 
@@ -187,30 +197,31 @@ impl SettingsFile {
 
     /// Whether the file has settings for TLS or a login.
     pub(crate) fn is_secured(&self) -> bool {
-        self.settings.iter().any(|(setting, _)| setting.is_secure_protocol())
+        self.properties().any(Property::is_secure_protocol)
     }
 
     /// Warns if the command takes an id from the file. The file may belong to a running service.
     pub(crate) fn warn_of_shared_id(&self, key: &str, id: &str, effect: &str) {
-        if self.settings.iter().any(|(setting, _)| setting.key == key && setting.value == id) {
+        if self.properties().any(|setting| setting.key == key && setting.value == id) {
             say(&format!("using {key}={id} of -F: {effect}"));
         }
     }
 
     /// Returns the settings of the schema registry's client, in the order of the file.
     pub(crate) fn of_registry(&self) -> impl Iterator<Item = &Property> {
-        self.settings
-            .iter()
-            .map(|(setting, _)| setting)
-            .filter(|setting| SchemaRegistry::is_setting(&setting.key))
+        self.properties().filter(|setting| SchemaRegistry::is_setting(&setting.key))
     }
 
     /// Returns the settings that this kind of client has, in the order of the file.
     pub(crate) fn of(&self, kind: ClientKind) -> impl Iterator<Item = &Property> {
         self.settings
             .iter()
-            .filter(move |(_, clients)| clients.contains(&kind))
-            .map(|(setting, _)| setting)
+            .filter(move |setting| setting.clients.contains(&kind))
+            .map(|setting| &setting.property)
+    }
+
+    fn properties(&self) -> impl Iterator<Item = &Property> {
+        self.settings.iter().map(|setting| &setting.property)
     }
 }
 

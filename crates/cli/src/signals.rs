@@ -38,11 +38,13 @@ impl Stop {
     ) -> io::Result<Self> {
         let (ask, asked) = watch::channel(0);
         let mut stop_signals = StopSignals::new()?;
+
         let ask_once = ask.clone();
         tokio::spawn(async move {
             event.await;
             ask_once.send_modify(|times| *times = 1.max(*times));
         });
+
         tokio::spawn(async move {
             let mut counted_at: Option<Instant> = None;
             let mut signals = 0;
@@ -51,6 +53,7 @@ impl Stop {
                 if counted_at.is_some_and(|at| at.elapsed() < REPEAT_INTERVAL) {
                     continue;
                 }
+
                 counted_at = Some(Instant::now());
                 signals += 1;
                 ask.send_replace(signals);
@@ -59,6 +62,7 @@ impl Stop {
                 }
             }
         });
+
         Ok(Self { asked })
     }
 

@@ -40,6 +40,7 @@ pub(crate) fn report_silence(
     if cluster.is_started() || limit.is_some_and(|limit| limit.time <= SILENCE) {
         return;
     }
+
     let is_remote = cluster.is_remote();
     let early_exit = Arc::clone(&cluster.early_exit);
     tokio::spawn(async move {
@@ -50,6 +51,7 @@ pub(crate) fn report_silence(
         if view.closed || view.version > 0 {
             return;
         }
+
         let route = tunnel.map(|setting| format!(" through {setting}")).unwrap_or_default();
         let failures = view.cluster.nodes().map(|node| {
             let address = node.to_string();
@@ -57,6 +59,7 @@ pub(crate) fn report_silence(
             failure.unwrap_or_else(|| format!("{address}: no response{route}"))
         });
         let failures: Vec<_> = failures.collect();
+
         if let Some(Limit { setting, .. }) = limit
             && is_remote
             && early_exit.applies_to(&view).await
@@ -86,6 +89,7 @@ pub(crate) fn report_missing_topic(metadata: MetadataWatch, topic: String) {
             if view.closed {
                 return;
             }
+
             if is_missing && was_missing {
                 return say(&format!(
                     "there is no topic {topic}, and the cluster has not created it: check the \
@@ -99,12 +103,12 @@ pub(crate) fn report_missing_topic(metadata: MetadataWatch, topic: String) {
 }
 
 fn message(failures: &[String], limit: Option<Limit>) -> String {
-    let until = limit.map_or_else(
-        || "Ctrl-C".to_owned(),
-        |Limit { time, setting }| {
+    let until = match limit {
+        Some(Limit { time, setting }) => {
             format!("{} ms have passed ({setting}), or Ctrl-C", time.as_millis())
-        },
-    );
+        }
+        None => "Ctrl-C".to_owned(),
+    };
     format!("no broker has answered yet ({}); retrying until {until}", failures.join("; "))
 }
 

@@ -31,6 +31,7 @@ pub(crate) async fn run(global: &Global, command: &TransactionsCommand) -> anyho
         TransactionsCommand::Abort { .. } | TransactionsCommand::Terminate(_) => Access::Change,
         _ => Access::Read,
     };
+
     with_existing_cluster(global, access, &common.properties, async |admin| {
         run_command(admin, command, common.json).await
     })
@@ -83,8 +84,14 @@ async fn list(admin: &Admin, filter: TransactionFilter, is_json: bool) -> anyhow
         .flat_map(|(broker, listed)| listed.iter().map(move |one| (broker, one)))
         .collect();
     all.sort_by_key(|&(_, one)| &one.transactional_id);
+
     let rows = all.into_iter().map(|(broker, one)| {
-        json!({ "transactional_id": one.transactional_id, "coordinator": broker, "producer_id": one.producer_id, "state": one.state })
+        json!({
+            "transactional_id": one.transactional_id,
+            "coordinator": broker,
+            "producer_id": one.producer_id,
+            "state": one.state,
+        })
     });
     print_rows(is_json, ["transactional_id", "coordinator", "producer_id", "state"], rows)
         .and(Ok(outcome))
@@ -103,6 +110,7 @@ async fn describe(admin: &Admin, ids: &[String], is_json: bool) -> anyhow::Resul
             "partitions": one.partitions.iter().map(ToString::to_string).collect::<Vec<_>>(),
         })
     });
+
     let columns = [
         "transactional_id",
         "producer_id",
@@ -128,6 +136,7 @@ async fn describe_producers(
             partitions.extend(partitions_of(&topic));
         }
     }
+
     let (described, outcome) =
         successes(admin.describe_producers(partitions).broker(args.broker).await?);
     let producers = described
@@ -151,20 +160,23 @@ async fn find_hanging(
     if open.is_empty() {
         return Ok((open, outcome));
     }
+
     let filter = TransactionFilter::default()
         .producer_ids(open.iter().map(|(_, producer)| producer.producer_id));
     let listed = admin.list_transactions(filter).await?.all()?.concat();
     let ids: BTreeSet<_> = listed.iter().map(|one| &one.transactional_id).collect();
+
     let mut coordinated = BTreeSet::new();
     for (_, described) in admin.describe_transactions(ids).await? {
         match described {
             Ok(one) => {
-                coordinated.extend(one.partitions.into_iter().map(|at| (at, one.producer_id)))
+                coordinated.extend(one.partitions.into_iter().map(|at| (at, one.producer_id)));
             }
             Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {}
             Err(error) => return Err(error.into()),
         }
     }
+
     open.retain(|(at, producer)| !coordinated.contains(&(at.clone(), producer.producer_id)));
     Ok((open, outcome))
 }
@@ -180,6 +192,7 @@ async fn abort(
         producers.find(|producer| producer.transaction_start_offset == Some(start_offset));
     let producer = producer
         .with_context(|| format!("no open transaction starts at offset {start_offset} of {at}"))?;
+
     admin.abort_transaction(at.clone(), &producer).await?;
     if is_json {
         return print_producers(vec![(at, producer)], true);
@@ -200,6 +213,7 @@ fn print_producers(producers: Producers, is_json: bool) -> anyhow::Result<Outcom
             "start_offset": producer.transaction_start_offset,
         })
     });
+
     print_rows(
         is_json,
         [

@@ -38,11 +38,12 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     if args.no_token && global.bootstrap().is_none() {
         return Err(usage_error("--no-token is only for the cluster of -b or -F: omit it"));
     }
+
     let server = UiServer::bind(AccessConfig {
         listen: args.listen,
         base_path: args.base_path.clone().unwrap_or_default(),
         public_hosts: args.public_host.clone(),
-        needs_token: args.token || is_secured && !args.no_token,
+        needs_token: args.token || (is_secured && !args.no_token),
         token: env::var("MILENA_UI_TOKEN").ok().filter(|token| !token.is_empty()),
         allows_writes: args.allow_writes || args.brokers.is_some() || global.bootstrap().is_none(),
     });
@@ -53,11 +54,13 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     if is_secured && !server.link().contains("?token=") {
         say("each user of this machine can use the page with your login, because of --no-token");
     }
+
     let mut registry = RegistrySettings::new(global, &args.properties, &args.registry);
     if args.brokers.is_none() {
         registry = registry.or_embedded(global).await?;
     }
     let schema_registry = registry.client()?;
+
     let Some(brokers) = args.brokers else {
         return Cluster::with(global, async |cluster| {
             let config = ClusterConfig { schema_registry, ..existing(global, args, cluster) };
@@ -65,6 +68,7 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         })
         .await;
     };
+
     if global.config_file.is_some() {
         return Err(usage_error("`milena ui --brokers` starts brokers in memory: omit -F"));
     }
@@ -77,6 +81,7 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
                 "the page cannot inject faults, because there is no control port: {error}"
             ));
         });
+
     let config = ClusterConfig {
         description: "embedded · in memory".to_owned(),
         command_options: vec!["-b".to_owned(), cluster.bootstrap()],
@@ -85,6 +90,7 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
         ..clients(&cluster.bootstrap(), &SettingsFile::default(), args)
     };
     let outcome = serve(server, config, args, &stop).await;
+
     drop(control);
     // An empty directory that stays does no harm.
     let _ = fs::remove_dir(dir);
@@ -96,6 +102,7 @@ async fn start_in_memory(brokers: u16, port: Option<u16>) -> anyhow::Result<Embe
     let port = port.unwrap_or_else(|| {
         if (KAFKA_PORT..KAFKA_PORT + brokers).all(is_free) { KAFKA_PORT } else { 0 }
     });
+
     let builder = EmbeddedCluster::builder()
         .brokers(brokers.into())
         .listen((Ipv4Addr::LOCALHOST, port).into());
@@ -125,6 +132,7 @@ fn existing(global: &Global, args: &UiArgs, cluster: &Cluster) -> ClusterConfig 
         };
         config.control = control_access(&global.data);
     }
+
     if let Some(file) = &global.config_file {
         config.command_options.extend(["-F".to_owned(), file.display().to_string()]);
     }
@@ -177,11 +185,14 @@ async fn serve(
 ) -> anyhow::Result<Outcome> {
     let mut link = server.link();
     let _running = server.start(config, incident::play_for_page).await.map_err(usage_error)?;
+
     let mut out = Sink::stdout();
     out.print(|out| writeln!(out, "{link}"))?;
     out.flush()?;
+
     // Other users can see the arguments of the browser, so a token goes through a private file.
-    let private_dir = (args.open && link.contains("?token=")).then(private_temp_dir).transpose()?;
+    let opens_token = args.open && link.contains("?token=");
+    let private_dir = if opens_token { Some(private_temp_dir()?) } else { None };
     if let Some(dir) = &private_dir {
         let file = dir.join("open.html");
         fs::write(
@@ -193,6 +204,7 @@ async fn serve(
     if args.open {
         tokio::task::spawn_blocking(move || open_browser(&link));
     }
+
     stop.asked(1).await;
     let _ = private_dir.map(fs::remove_dir_all);
     Ok(Outcome::Done)

@@ -54,6 +54,7 @@ fn read_password(argument: Option<&PasswordArg>) -> anyhow::Result<String> {
             .context("cannot read the password")?
             .unwrap_or_default(),
     };
+
     if password.is_empty() {
         return Err(usage_error(
             "no password: pipe it to standard input, or use --password '${env:NAME}' or \
@@ -68,13 +69,18 @@ async fn list(admin: &Admin, as_json: bool) -> anyhow::Result<Outcome> {
     let rows = users.iter().flat_map(|(user, infos)| {
         infos.iter().map(move |info| (user, info.mechanism.to_string(), info.iterations))
     });
+
     if as_json {
-        return print_lines(rows.map(|(user, mechanism, iterations)| json!({ "user": user, "mechanism": mechanism, "iterations": iterations })));
+        return print_lines(rows.map(|(user, mechanism, iterations)| {
+            json!({ "user": user, "mechanism": mechanism, "iterations": iterations })
+        }));
     }
+
     if users.is_empty() {
         say("there are no users; add one with `milena users add NAME`");
         return Ok(Outcome::Done);
     }
+
     let columns = [("USER", Align::Left), ("MECHANISM", Align::Left), ("ITERATIONS", Align::Right)];
     print(&table(
         columns,
@@ -88,11 +94,13 @@ async fn add(
     password: &str,
     iterations: u16,
 ) -> anyhow::Result<Outcome> {
+    let mechanisms = match user.mechanism {
+        Some(only) => vec![only],
+        None => vec![ScramMechanism::Sha256, ScramMechanism::Sha512],
+    };
+
     // A request can change only one credential of a user, so send one for each mechanism.
-    for mechanism in user
-        .mechanism
-        .map_or(vec![ScramMechanism::Sha256, ScramMechanism::Sha512], |only| vec![only])
-    {
+    for mechanism in mechanisms {
         let upsertion =
             ScramAlteration::upsert(&user.name, mechanism, password).iterations(iterations);
         alter(admin, upsertion).await.context("cannot add the user")?;
@@ -111,6 +119,7 @@ async fn remove(admin: &Admin, user: &UserArgs) -> anyhow::Result<Outcome> {
             described.all().context(FAILED)?.iter().flatten().map(|info| info.mechanism).collect()
         }
     };
+
     for mechanism in mechanisms {
         alter(admin, ScramAlteration::delete(&user.name, mechanism)).await.context(FAILED)?;
         print(&format!("removed the {mechanism} password of {}\n", user.name))?;

@@ -25,18 +25,21 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
                 .with_context(|| format!("cannot reset group {group}"))?,
         );
     }
+
     let mut errors = Vec::new();
     for mut plan in plans {
         if !args.dry_run {
             let results = plan.apply(admin).await?.into_iter().zip(plan.changes);
-            plan.changes = results
-                .filter_map(|((_, result), change)| {
-                    succeeded(result, &mut errors).then_some(change)
-                })
-                .collect();
+            plan.changes = Vec::new();
+            for ((_, result), change) in results {
+                if succeeded(result, &mut errors) {
+                    plan.changes.push(change);
+                }
+            }
         }
         print_changes(&plan.group_id, &plan.changes, args.json)?;
     }
+
     if args.dry_run {
         say("dry run: no offset was changed");
     } else if errors.is_empty() {
@@ -63,6 +66,7 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
             BTreeMap::new()
         }
     };
+
     let mut selectors = args.topics.clone();
     if args.all_topics {
         let topics: BTreeSet<_> = committed.keys().map(|partition| &partition.topic).collect();
@@ -73,9 +77,11 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
                 .map(|topic| TopicSelector { topic: topic.to_string(), partitions: None }),
         );
     }
+
     let partitions = select_partitions(admin, &selectors).await?;
     let mut plan = admin.plan_offset_reset(group, partitions.clone(), args.to.target()).await?;
     plan.is_share_group |= args.share;
+
     for partition in partitions {
         if plan.changes.binary_search_by_key(&&partition, |change| &change.partition).is_err() {
             say(&format!("skipped {partition}: it has no committed offset to shift"));
@@ -86,14 +92,26 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
 }
 
 fn print_changes(group: &str, changes: &[OffsetChange], is_json: bool) -> anyhow::Result<Outcome> {
-    let changes = changes.iter().map(|OffsetChange { partition, old, new, .. }| {
-        (&*partition.topic, partition.partition, *old, *new)
-    });
     if is_json {
-        return print_lines(changes.map(|(topic, id, old, new)| json!({ "group": group, "topic": topic, "partition": id, "old": old, "new": new })));
+        return print_lines(changes.iter().map(|OffsetChange { partition, old, new, .. }| {
+            json!({
+                "group": group,
+                "topic": &*partition.topic,
+                "partition": partition.partition,
+                "old": old,
+                "new": new,
+            })
+        }));
     }
-    let rows = changes.map(|(topic, id, old, new)| {
-        [group.to_owned(), topic.to_owned(), id.to_string(), number(old), new.to_string()]
+
+    let rows = changes.iter().map(|OffsetChange { partition, old, new, .. }| {
+        [
+            group.to_owned(),
+            partition.topic.to_string(),
+            partition.partition.to_string(),
+            number(*old),
+            new.to_string(),
+        ]
     });
     print(&table(
         [("GROUP", Left), ("TOPIC", Left), ("PARTITION", Right), ("OLD", Right), ("NEW", Right)],
@@ -111,10 +129,14 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
         }
         return Ok(report(&errors));
     }
+
     let partitions = select_partitions(admin, &args.topics).await?;
     for group in args.names.unique() {
-        if admin.describe_share_groups([group]).await.is_ok_and(|described| described.one().is_ok())
-        {
+        let is_share_group = admin
+            .describe_share_groups([group])
+            .await
+            .is_ok_and(|described| described.one().is_ok());
+        if is_share_group {
             ensure!(
                 args.topics.iter().all(|selector| selector.partitions.is_none()),
                 "{group} is a share group: only the offsets of whole topics can be deleted"
@@ -127,6 +149,7 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
             }
             continue;
         }
+
         let results = admin.delete_group_offsets(group, partitions.clone()).await?.into_iter();
         let deleted: Vec<_> = results
             .filter_map(|(partition, result)| succeeded(result, &mut errors).then_some(partition))
@@ -140,5 +163,7 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
 
 /// Returns whether an item has succeeded. Otherwise adds its error to `errors`.
 fn succeeded(result: milena::Result<()>, errors: &mut Vec<String>) -> bool {
-    result.map_err(|error| errors.push(error.to_string())).is_ok()
+    let Err(error) = result else { return true };
+    errors.push(error.to_string());
+    false
 }

@@ -20,6 +20,7 @@ pub(crate) async fn run(global: &Global, command: &GroupsCommand) -> anyhow::Res
         say(&format!("there are no groups: {reason}"));
         return Ok(Outcome::Done);
     }
+
     match command {
         GroupsCommand::List(args) => {
             view::run(global, &BTreeSet::new(), Detail::Summary, args).await

@@ -38,6 +38,10 @@ struct DescribedGroups {
 }
 
 impl DescribedGroups {
+    fn is_empty(&self) -> bool {
+        self.groups.is_empty() && self.only_listed.is_empty() && self.errors.is_empty()
+    }
+
     /// Collects these groups, or all if `names` is empty.
     async fn collect(admin: &Admin, names: &BTreeSet<&str>) -> milena::Result<Self> {
         let mut snapshot = Self::default();
@@ -54,6 +58,7 @@ impl DescribedGroups {
                 }
             }
         }
+
         let ids = names.iter().copied().chain(listed.keys().map(String::as_str));
         let report = admin.describe_group_lag(ids).await?;
         for (id, group) in report.groups {
@@ -75,6 +80,7 @@ impl DescribedGroups {
                 }
             }
         }
+
         snapshot.errors.extend(report.end_errors.iter().map(ToString::to_string));
         Ok(snapshot)
     }
@@ -91,18 +97,17 @@ pub(super) async fn run(
         if args.watch {
             return watch(admin, names, detail, args.json).await;
         }
+
         let snapshot =
             DescribedGroups::collect(admin, names).await.context("cannot describe groups")?;
-        if snapshot.groups.is_empty()
-            && snapshot.only_listed.is_empty()
-            && snapshot.errors.is_empty()
-        {
+        if snapshot.is_empty() {
             say("there are no groups; `milena consume -g GROUP -t TOPIC` creates one");
         } else {
             print(&render(&snapshot, detail, args.json))?;
         }
         Ok(report(&snapshot.errors))
     });
+
     // Ctrl-C is the usual end of --watch.
     outcome.await.map(|outcome| if args.watch { Outcome::Done } else { outcome })
 }
@@ -118,12 +123,14 @@ async fn watch(
     let gap = if is_json { "" } else { "\n" };
     let mut out = Sink::stdout();
     let mut last_printed = None;
+
     loop {
         let current = match DescribedGroups::collect(admin, names).await {
             Ok(snapshot) => (render(&snapshot, detail, is_json), snapshot.errors),
             Err(error) if error.is_retriable() => (String::new(), vec![error.to_string()]),
             Err(error) => return Err(error).context("cannot describe groups"),
         };
+
         if last_printed.as_ref() != Some(&current) {
             let (text, errors) = last_printed.insert(current);
             let is_open = out.print(|out| {
@@ -135,22 +142,28 @@ async fn watch(
             }
             report(errors);
         }
+
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
 }
 
 fn render(snapshot: &DescribedGroups, detail: Detail, is_json: bool) -> String {
     if is_json {
-        let listed = snapshot
-            .only_listed
-            .iter()
-            .map(|group| json!({ "group": group.group_id, "type": group.group_type.as_str(), "state": group.state.as_str() }));
+        let listed = snapshot.only_listed.iter().map(|group| {
+            json!({
+                "group": group.group_id,
+                "type": group.group_type.as_str(),
+                "state": group.state.as_str(),
+            })
+        });
         let objects = snapshot.groups.iter().map(|group| as_json(group, detail)).chain(listed);
         return objects.map(|object| object.to_string() + "\n").collect();
     }
+
     if detail == Detail::Partitions {
         return snapshot.groups.iter().map(description).collect::<Vec<_>>().join("\n");
     }
+
     let described = snapshot.groups.iter().map(|group| {
         let GroupDescription { group_id, group_type, state, members, .. } = &group.description;
         [
@@ -162,15 +175,18 @@ fn render(snapshot: &DescribedGroups, detail: Detail, is_json: bool) -> String {
             warnings(&group.summary()).join("; "),
         ]
     });
-    let listed = snapshot
-        .only_listed
-        .iter()
-        .map(|group| {
-            [&*group.group_id, group.group_type.as_str(), group.state.as_str(), "", ""].map(text)
-        })
-        .map(|[group, kind, state, members, lag]| {
-            [group, kind, state, members, lag, String::new()]
-        });
+
+    let listed = snapshot.only_listed.iter().map(|group| {
+        [
+            text(&group.group_id),
+            text(group.group_type.as_str()),
+            text(group.state.as_str()),
+            number(None),
+            number(None),
+            String::new(),
+        ]
+    });
+
     table(
         [
             ("GROUP", Left),
@@ -198,6 +214,7 @@ fn description(group: &GroupLag) -> String {
     for warning in warnings(&group.summary()) {
         lines += &format!("warning: {warning}\n");
     }
+
     if !members.is_empty() {
         let rows = members.iter().map(|member| {
             let instance = member.instance_id.as_deref().unwrap_or_default();
@@ -215,6 +232,7 @@ fn description(group: &GroupLag) -> String {
             rows,
         );
     }
+
     let columns = [
         ("TOPIC", Left),
         ("PARTITION", Right),
@@ -254,6 +272,7 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
         ..
     } = &group.description;
     let summary = group.summary();
+
     let mut object = json!({
         "group": group_id,
         "type": group_type.as_str(),
@@ -267,6 +286,7 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
         "partitions_beyond_end": summary.partitions_beyond_end,
         "deleted_unread": summary.deleted_unread,
     });
+
     if detail == Detail::Partitions {
         let members = members.iter().map(|member| {
             json!({
@@ -292,6 +312,7 @@ fn as_json(group: &GroupLag, detail: Detail) -> Value {
                 "members": owners(group, lag),
             })
         });
+
         object["members"] = members.collect();
         object["partitions"] = partitions.collect();
     }
@@ -318,22 +339,27 @@ fn total(group: &GroupLag) -> String {
 
 /// Returns what the total of a group does not show.
 fn warnings(summary: &LagSummary) -> Vec<String> {
-    let beyond_end = match summary.partitions_beyond_end {
-        0 => None,
-        1 => Some("1 offset is beyond the end".to_owned()),
-        count => Some(format!("{count} offsets are beyond the end")),
-    };
-    let deleted =
-        (summary.deleted_unread > 0).then(|| format!("{} deleted unread", summary.deleted_unread));
-    beyond_end.into_iter().chain(deleted).collect()
+    let mut warnings = Vec::new();
+    match summary.partitions_beyond_end {
+        0 => {}
+        1 => warnings.push("1 offset is beyond the end".to_owned()),
+        count => warnings.push(format!("{count} offsets are beyond the end")),
+    }
+    if summary.deleted_unread > 0 {
+        warnings.push(format!("{} deleted unread", summary.deleted_unread));
+    }
+    warnings
 }
 
 fn note(partition: &PartitionLag) -> String {
+    if partition.is_topic_unassigned {
+        return "not in the total: no member reads this topic".to_owned();
+    }
+    if partition.is_beyond_end() {
+        return "beyond the end".to_owned();
+    }
+
     match partition.deleted_unread() {
-        _ if partition.is_topic_unassigned => {
-            "not in the total: no member reads this topic".to_owned()
-        }
-        _ if partition.is_beyond_end() => "beyond the end".to_owned(),
         0 => String::new(),
         deleted => format!("{deleted} deleted unread"),
     }

@@ -35,6 +35,7 @@ impl StopSignals {
                 None => pending().await,
             }
         };
+
         let received = tokio::select! {
             received = self.interrupt.recv() => received,
             received = self.terminate.recv() => received,

@@ -13,6 +13,7 @@ pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, String> {
             push(&mut out, c);
             continue;
         }
+
         match rest.next() {
             None => return Err("`\\` at the end: write `\\\\` for a backslash".to_owned()),
             Some('n') => out.push(b'\n'),
@@ -33,12 +34,14 @@ fn push(out: &mut Vec<u8>, c: char) {
 fn hexadecimal(rest: &mut std::str::Chars<'_>) -> Result<u8, String> {
     let mut value = 0;
     let mut digits = 0;
-    while let Some(digit) = rest.clone().next().and_then(|c| c.to_digit(16)).filter(|_| digits < 2)
+    while digits < 2
+        && let Some(digit) = rest.clone().next().and_then(|c| c.to_digit(16))
     {
         value = value * 16 + digit as u8;
         digits += 1;
         rest.next();
     }
+
     if digits == 0 {
         return Err("`\\x` needs one or two hexadecimal digits, such as `\\x1f`".to_owned());
     }

@@ -70,6 +70,7 @@ impl Format {
             });
             rest = tokens.as_str();
         }
+
         parts.push(Part::Text(unescape(rest)?));
         parts.retain(|part| *part != Part::Text(Vec::new()));
         Ok(Self { parts, null: null.unwrap_or_default().as_bytes().to_vec() })
@@ -98,6 +99,7 @@ impl Format {
     ) -> io::Result<()> {
         let key = decoded.key.or(record.key.as_deref());
         let value = decoded.value.or(record.value.as_deref());
+
         for part in &self.parts {
             match part {
                 // The user may have put colours into the format.

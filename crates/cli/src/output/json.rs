@@ -21,6 +21,7 @@ pub(crate) fn write_record(
 ) -> io::Result<()> {
     out.write_all(b"{\"topic\":")?;
     serde_json::to_writer(&mut *out, &*record.topic)?;
+
     let kind = match record.timestamp_type {
         TimestampType::CreateTime => "create",
         TimestampType::LogAppendTime => "logappend",
@@ -30,6 +31,7 @@ pub(crate) fn write_record(
         ",\"partition\":{},\"offset\":{},\"tstype\":\"{kind}\",\"ts\":{},\"headers\":[",
         record.partition, record.offset, record.timestamp
     )?;
+
     for (index, header) in record.headers.iter().enumerate() {
         out.write_all(if index == 0 { b"{" } else { b",{" })?;
         write_bytes(out, "key", Some(header.key.as_bytes()))?;
@@ -37,6 +39,7 @@ pub(crate) fn write_record(
         write_bytes(out, "value", header.value.as_deref())?;
         out.write_all(b"}")?;
     }
+
     out.write_all(b"],")?;
     write_part(out, "key", record.key.as_deref(), &decoded.key)?;
     out.write_all(b",")?;
@@ -59,6 +62,7 @@ fn write_part(
         out.write_all(&decoded.json)?;
         write!(out, ",\"{name}_encoding\":\"json\"")?;
     }
+
     if let Some(id) = decoded.schema_id {
         write!(out, ",\"{name}_schema_id\":{id}")?;
     }
@@ -72,12 +76,11 @@ fn write_part(
 /// Writes `"name":` and a string or null, and the encoding if it is base64.
 fn write_bytes(out: &mut impl Write, name: &str, bytes: Option<&[u8]>) -> io::Result<()> {
     write!(out, "\"{name}\":")?;
-    match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
-        None => out.write_all(b"null"),
-        Some((_, Ok(text))) => Ok(serde_json::to_writer(out, text)?),
-        Some((bytes, Err(_))) => {
-            write!(out, "\"{}\",\"{name}_encoding\":\"base64\"", in_base64(bytes))
-        }
+    let Some(bytes) = bytes else { return out.write_all(b"null") };
+
+    match std::str::from_utf8(bytes) {
+        Ok(text) => Ok(serde_json::to_writer(out, text)?),
+        Err(_) => write!(out, "\"{}\",\"{name}_encoding\":\"base64\"", in_base64(bytes)),
     }
 }
 

@@ -14,12 +14,14 @@ pub(crate) fn print_rows<const N: usize>(
     if is_json {
         return print_lines(rows);
     }
+
     let rows: Vec<_> = rows.into_iter().collect();
     let titles = columns.map(|column| column.replace('_', "-").to_uppercase());
     let align = |column: &str| {
         if rows.iter().any(|row| row[column].is_number()) { Align::Right } else { Align::Left }
     };
     let header = std::array::from_fn(|index| (titles[index].as_str(), align(columns[index])));
+
     print(&table(header, rows.iter().map(|row| columns.map(|column| cell(&row[column])))))
 }
 

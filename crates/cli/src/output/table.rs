@@ -24,6 +24,7 @@ pub(crate) fn table<const N: usize>(
     for row in rows {
         table.add_row(row.map(|cell| printable_line(&cell)));
     }
+
     for (index, (_, align)) in columns.iter().enumerate() {
         if let Some(column) = table.column_mut(index) {
             column.set_cell_alignment(match align {
@@ -33,6 +34,7 @@ pub(crate) fn table<const N: usize>(
             column.set_padding((0, 2));
         }
     }
+
     let mut text = String::new();
     for line in table.lines() {
         text.push_str(line.trim_end());
@@ -48,14 +50,19 @@ pub(crate) fn node_list(nodes: &[i32]) -> String {
 
 /// Formats partitions as `orders:0,1 refunds:2`.
 pub(crate) fn partition_list(partitions: &[TopicPartition]) -> String {
+    if partitions.is_empty() {
+        return "none".to_owned();
+    }
+
     let mut sorted: Vec<_> = partitions.iter().collect();
     sorted.sort();
+
     let topics = sorted.chunk_by(|a, b| a.topic == b.topic).map(|of_topic| {
         let ids: Vec<_> =
             of_topic.iter().map(|partition| partition.partition.to_string()).collect();
         format!("{}:{}", of_topic[0].topic, ids.join(","))
     });
-    if partitions.is_empty() { "none".to_owned() } else { topics.collect::<Vec<_>>().join(" ") }
+    topics.collect::<Vec<_>>().join(" ")
 }
 
 /// Formats a number as `1,707`.

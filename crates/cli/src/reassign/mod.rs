@@ -28,13 +28,16 @@ pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Ou
     if args.cancel {
         let selected = select_partitions(admin, &args.topic).await?;
         moves.retain(|at, _| args.topic.is_empty() || selected.binary_search(at).is_ok());
+        // A cancelled move goes back to the replicas that it came from.
         moves.values_mut().for_each(|one| std::mem::swap(&mut one.from, &mut one.to));
     }
+
     print_moves(&moves, args.common.json)?;
     if args.dry_run {
         say("dry run: no partition was moved");
         return Ok(Outcome::Done);
     }
+
     let rate = args.throttle.filter(|_| !moves.is_empty());
     let throttled: Moves = running.into_iter().chain(moves.clone()).collect();
     if let Some(rate) = rate {
@@ -42,6 +45,9 @@ pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Ou
         say("if this command ends before the move, remove the throttle with `milena topics \
              reassign --clear-throttle`");
     }
+
+    // A target of `None` cancels a move. Without a plan and --cancel, the command only follows the
+    // moves.
     let targets = moves
         .iter()
         .filter(|_| has_plan || args.cancel)
@@ -50,12 +56,10 @@ pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Ou
     if outcome == Outcome::Done && !args.no_wait && !args.cancel && !moves.is_empty() {
         outcome = follow(admin, &moves, args.common.json).await?;
     }
+
     if args.clear_throttle {
-        throttle::clear(
-            admin,
-            admin.list_topics().await?.iter().map(|topic| topic.name.as_str()).collect(),
-        )
-        .await?;
+        let topics = admin.list_topics().await?;
+        throttle::clear(admin, topics.iter().map(|topic| topic.name.as_str()).collect()).await?;
     } else if rate.is_some() {
         throttle::clear(admin, throttled.keys().map(|at| &*at.topic).collect()).await?;
     }
@@ -67,9 +71,10 @@ fn print_moves(moves: &Moves, is_json: bool) -> anyhow::Result<Outcome> {
         say("no partition needs to move");
         return Ok(Outcome::Done);
     }
-    let rows = moves.iter().map(
-        |(at, one)| json!({ "topic": &*at.topic, "partition": at.partition, "from": one.from, "to": one.to }),
-    );
+
+    let rows = moves.iter().map(|(at, one)| {
+        json!({ "topic": &*at.topic, "partition": at.partition, "from": one.from, "to": one.to })
+    });
     print_rows(is_json, ["topic", "partition", "from", "to"], rows)
 }
 
@@ -79,20 +84,19 @@ async fn follow(admin: &Admin, moves: &Moves, is_json: bool) -> anyhow::Result<O
     loop {
         let mut running = moves_in_progress(admin).await?;
         running.retain(|at, _| moves.contains_key(at));
+
         let total = moves.len();
         let done = moves.len() - running.len();
         let left = bytes_left(admin, &running).await?;
         if printed.replace((done, left)) != Some((done, left)) {
-            match is_json {
-                true => {
-                    print_lines([json!({ "partitions": total, "done": done, "bytes_left": left })])?
-                }
-                false => print(&format!(
-                    "{done} of {total} partitions done, {} left to copy\n",
-                    size(left)
-                ))?,
-            };
+            if is_json {
+                print_lines([json!({ "partitions": total, "done": done, "bytes_left": left })])?;
+            } else {
+                let left = size(left);
+                print(&format!("{done} of {total} partitions done, {left} left to copy\n"))?;
+            }
         }
+
         if running.is_empty() {
             return verify(admin, moves).await;
         }
@@ -110,6 +114,7 @@ async fn verify(admin: &Admin, moves: &Moves) -> anyhow::Result<Outcome> {
         }
         tokio::time::sleep(PROGRESS_INTERVAL).await;
     }
+
     say("some partitions do not have the planned replicas: their reassignment was cancelled or \
          replaced");
     Ok(Outcome::Failed)
@@ -123,6 +128,7 @@ async fn bytes_left(admin: &Admin, running: &Moves) -> milena::Result<u64> {
             .chain(one.added())
             .map(|id| TopicPartitionReplica::new(at.clone(), id))
     });
+
     // A dead broker counts as empty.
     let sizes: BTreeMap<_, _> = admin
         .describe_replica_log_dirs(replicas)
@@ -132,6 +138,7 @@ async fn bytes_left(admin: &Admin, running: &Moves) -> milena::Result<u64> {
             Some((replica, logs.ok()?.values().map(|log| log.size.unsigned_abs()).max()?))
         })
         .collect();
+
     let left = running.iter().map(|(at, one)| {
         let size_on =
             |id| sizes.get(&TopicPartitionReplica::new(at.clone(), id)).copied().unwrap_or(0);

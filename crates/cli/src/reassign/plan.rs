@@ -46,13 +46,9 @@ pub(super) async fn moves_in_progress(admin: &Admin) -> milena::Result<Moves> {
         let without = |others: &[NodeId]| {
             one.replicas.iter().copied().filter(|id| !others.contains(id)).collect()
         };
-        (
-            at,
-            ReplicaMove {
-                from: without(&one.adding_replicas),
-                to: without(&one.removing_replicas),
-            },
-        )
+        let from = without(&one.adding_replicas);
+        let to = without(&one.removing_replicas);
+        (at, ReplicaMove { from, to })
     });
     Ok(moves.collect())
 }
@@ -83,6 +79,7 @@ pub(super) async fn planned_moves(
             .map(|at| (at, Vec::new()))
             .collect(),
     };
+
     let mut current = replicas_of(admin, targets.keys()).await?;
     let mut moves = Moves::new();
     for (at, to) in targets {
@@ -93,12 +90,14 @@ pub(super) async fn planned_moves(
         let from = current.remove(&at).with_context(|| format!("there is no partition {at}"))?;
         moves.insert(at, ReplicaMove { from, to });
     }
+
     let alive = admin.describe_cluster().await?.brokers;
     if args.file.is_none() {
         let racks =
             alive.iter().filter_map(|broker| Some((broker.id, broker.rack.as_deref()?))).collect();
         spread(&mut moves, &args.brokers, &racks, args.replication_factor.map(usize::from))?;
     }
+
     moves.retain(|_, one| one.from != one.to);
     for id in moves.values().flat_map(ReplicaMove::added) {
         ensure!(
@@ -142,6 +141,8 @@ fn spread(
             .filter(|id| !taken.contains(id))
             .min_by_key(|id| (in_same_rack(*id, taken), load[id]))
     };
+
+    // Keep the replicas that are already on one of the brokers.
     for one in moves.values_mut() {
         one.to = one
             .from
@@ -152,6 +153,8 @@ fn spread(
             .collect();
         one.to.iter().for_each(|id| *load.entry(*id).or_default() += 1);
     }
+
+    // Give each partition the replicas that it lacks.
     for (at, one) in moves.iter_mut() {
         let factor = factor.unwrap_or(one.from.len());
         while one.to.len() < factor {
@@ -161,17 +164,23 @@ fn spread(
             one.to.push(id);
         }
     }
+
+    // Replace replicas for as long as that improves the racks or the balance.
     let mut has_changed = true;
-    while std::mem::take(&mut has_changed) {
+    while has_changed {
+        has_changed = false;
         for one in moves.values_mut() {
             let improvements = one.to.iter().enumerate().filter_map(|(index, &old)| {
                 let others: Vec<_> = one.to.iter().copied().filter(|id| *id != old).collect();
                 let new = best_broker(&load, &others)?;
                 let cost = (in_same_rack(old, &others), load[&old]);
-                (cost > (in_same_rack(new, &others), load[&new] + 1)).then_some((cost, index, new))
+                let new_cost = (in_same_rack(new, &others), load[&new] + 1);
+                (new_cost < cost).then_some((cost, index, new))
             });
+
             if let Some((_, index, new)) = improvements.max() {
-                *load.entry(std::mem::replace(&mut one.to[index], new)).or_default() -= 1;
+                let old = std::mem::replace(&mut one.to[index], new);
+                *load.entry(old).or_default() -= 1;
                 *load.entry(new).or_default() += 1;
                 has_changed = true;
             }

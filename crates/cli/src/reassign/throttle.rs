@@ -9,10 +9,10 @@ use milena::admin::{ConfigAlteration, ConfigResource};
 
 use super::plan::Moves;
 
-const RATES: [&str; 2] =
-    ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-const REPLICAS: [&str; 2] =
-    ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+const LEADER_RATE: &str = "leader.replication.throttled.rate";
+const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 /// The longest value in Kafka's protocol. A longer list is replaced by all replicas of the topic.
 const MAX_VALUE_BYTES: usize = i16::MAX as usize;
 
@@ -23,18 +23,19 @@ pub(super) async fn set(admin: &Admin, moves: &Moves, rate: i64) -> anyhow::Resu
         leaders.extend(one.from.iter().map(|id| format!("{}:{id}", at.partition)));
         followers.extend(one.added().map(|id| format!("{}:{id}", at.partition)));
     }
+
     let topics = by_topic.into_iter().map(|(topic, lists)| {
         let [leaders, followers] = lists
             .map(|list| list.join(","))
             .map(|list| if list.len() > MAX_VALUE_BYTES { "*".to_owned() } else { list });
         ConfigAlteration::new(ConfigResource::topic(topic))
-            .set(REPLICAS[0], leaders)
-            .set(REPLICAS[1], followers)
+            .set(LEADER_REPLICAS, leaders)
+            .set(FOLLOWER_REPLICAS, followers)
     });
-    let brokers = live_brokers(admin)
-        .await?
-        .into_iter()
-        .map(|broker| broker.set(RATES[0], rate.to_string()).set(RATES[1], rate.to_string()));
+    let brokers = live_brokers(admin).await?.into_iter().map(|broker| {
+        broker.set(LEADER_RATE, rate.to_string()).set(FOLLOWER_RATE, rate.to_string())
+    });
+
     admin
         .incremental_alter_configs(topics.chain(brokers))
         .await?
@@ -50,11 +51,16 @@ pub(super) async fn clear(admin: &Admin, mut topics: BTreeSet<&str>) -> anyhow::
     for at in running.keys() {
         topics.remove(&*at.topic);
     }
+
     let topics = topics.into_iter().map(|topic| {
-        ConfigAlteration::new(ConfigResource::topic(topic)).delete(REPLICAS[0]).delete(REPLICAS[1])
+        ConfigAlteration::new(ConfigResource::topic(topic))
+            .delete(LEADER_REPLICAS)
+            .delete(FOLLOWER_REPLICAS)
     });
     let brokers = if running.is_empty() { live_brokers(admin).await? } else { Vec::new() };
-    let brokers = brokers.into_iter().map(|broker| broker.delete(RATES[0]).delete(RATES[1]));
+    let brokers =
+        brokers.into_iter().map(|broker| broker.delete(LEADER_RATE).delete(FOLLOWER_RATE));
+
     admin
         .incremental_alter_configs(topics.chain(brokers))
         .await?

@@ -22,13 +22,14 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 const PROPAGATION_BACKOFF: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Result<Outcome> {
-    if let Some(reason) =
-        Cluster::without_data(global).filter(|_| !matches!(command, TopicsCommand::Create(_)))
+    if let Some(reason) = Cluster::without_data(global)
+        && !matches!(command, TopicsCommand::Create(_))
     {
         let TopicsCommand::List(_) = command else { bail!("there are no topics: {reason}") };
         say(&format!("there are no topics: {reason}"));
         return Ok(Outcome::Done);
     }
+
     match command {
         TopicsCommand::List(args) => {
             with_admin(global, Access::Read, &args.properties, async |admin| {
@@ -79,6 +80,7 @@ pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Res
 async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
     let mut topics = admin.list_topics().await.context("cannot list the topics")?;
     topics.retain(|topic| args.all || !topic.is_internal);
+
     if args.json {
         let objects = topics.iter().map(|topic| {
             json!({
@@ -91,10 +93,12 @@ async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
         });
         return print_lines(objects);
     }
+
     if topics.is_empty() {
         say("there are no topics; create one with `milena topics create NAME`, or produce to it");
         return Ok(Outcome::Done);
     }
+
     let columns =
         [("TOPIC", Align::Left), ("PARTITIONS", Align::Right), ("REPLICAS", Align::Right)];
     let rows = topics.iter().map(|topic| {
@@ -110,6 +114,7 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
             .replication_factor(args.replication_factor.unwrap_or(-1))
             .configs(args.configs.iter().map(|config| (&config.key, &config.value)))
     });
+
     let mut outcome = Outcome::Done;
     for (name, created) in admin.create_topics(topics).await.context("cannot create topics")? {
         match created {
@@ -145,6 +150,7 @@ async fn wait_until_known(admin: &Admin, name: &str) {
 
 async fn report_created(admin: &Admin, name: &str, created: &CreatedTopic) -> anyhow::Result<()> {
     wait_until_known(admin, name).await;
+
     let plural = |count: i32| if count == 1 { "" } else { "s" };
     let size = match (created.partitions, created.replication_factor) {
         (Some(partitions), Some(replicas)) => {
@@ -165,6 +171,7 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
     } else {
         described(admin, &names).await?
     };
+
     let mut outcome = Outcome::Done;
     for (index, topic) in topics.into_iter().enumerate() {
         let topic = match topic {
@@ -175,6 +182,7 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
                 continue;
             }
         };
+
         // Tolerate a missing permission: a producer's or a consumer's user can see the partitions,
         // but usually not the settings.
         let configs = match admin.describe_topic_configs(&topic.name).await {
@@ -188,6 +196,7 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
             }
             Err(error) => return Err(error).context("cannot describe the settings"),
         };
+
         if args.json {
             print_lines([description_as_json(&topic, configs.as_deref())])?;
         } else {
@@ -240,6 +249,7 @@ fn description(topic: &TopicDescription, configs: Option<&[ConfigEntry]>) -> Str
         ("IN SYNC", Align::Left),
         ("OFFLINE", Align::Left),
     ];
+
     let rows = topic.partitions.iter().map(|partition| {
         [
             partition.partition.to_string(),
@@ -250,11 +260,13 @@ fn description(topic: &TopicDescription, configs: Option<&[ConfigEntry]>) -> Str
             node_list(&partition.offline_replicas),
         ]
     });
+
     let configs = match configs {
         None => "the settings are unknown".to_owned(),
         Some([]) => "all settings are the defaults".to_owned(),
         Some(configs) => configs.iter().map(config).collect::<Vec<_>>().join("\n"),
     };
+
     format!("topic {}, id {}\n{}{configs}\n", topic.name, topic.id, table(columns, rows))
 }
 
@@ -274,12 +286,15 @@ fn description_as_json(topic: &TopicDescription, configs: Option<&[ConfigEntry]>
         })
     };
     let entry = |config: &ConfigEntry| (config.name.clone(), json!(config.value));
+    let configs =
+        configs.map(|configs| configs.iter().map(entry).collect::<serde_json::Map<_, _>>());
+
     json!({
         "topic": topic.name,
         "id": topic.id.to_string(),
         "internal": topic.is_internal,
         "partitions": topic.partitions.iter().map(partition).collect::<Vec<_>>(),
-        "configs": configs.map(|configs| configs.iter().map(entry).collect::<serde_json::Map<_, _>>()),
+        "configs": configs,
     })
 }
 

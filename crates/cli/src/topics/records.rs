@@ -39,8 +39,9 @@ pub(super) async fn offsets(global: &Global, args: &OffsetsArgs) -> anyhow::Resu
 async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<Outcome> {
     let properties = &args.common.properties;
     let admin = client::admin(cluster, &properties.of(ClientKind::Admin), Scope::Requests)?;
-    let (logs, outcome) =
-        known_ranges(&admin, &select_partitions(&admin, &args.selectors.all()).await?).await?;
+    let partitions = select_partitions(&admin, &args.selectors.all()).await?;
+    let (logs, outcome) = known_ranges(&admin, &partitions).await?;
+
     let (column, numbers) = if args.count {
         let mut settings = properties.of(ClientKind::Consumer);
         // Fail instead of resetting the position. After a reset, the count would be wrong, or would
@@ -54,15 +55,24 @@ async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<
             logs.iter().map(|(at, log)| (at.clone(), log.end.saturating_sub(log.start))).collect(),
         )
     };
+
     let mut rows: Vec<Value> = Vec::new();
     for ((at, log), number) in logs.iter().zip(numbers.values()) {
-        rows.push(json!({"topic": &*at.topic, "partition": at.partition, "start": log.start, "end": log.end, column: number}));
+        rows.push(json!({
+            "topic": &*at.topic,
+            "partition": at.partition,
+            "start": log.start,
+            "end": log.end,
+            column: number,
+        }));
     }
+
     // If a partition has failed, omit the total, because it would no longer be an upper bound.
     if !args.common.json && rows.len() > 1 && outcome == Outcome::Done {
         let total = numbers.values().copied().fold(0, i64::saturating_add);
         rows.push(json!({"topic": "(total)", column: total}));
     }
+
     print_rows(args.common.json, ["topic", "partition", "start", "end", column], rows)?;
     if !args.common.json && !args.count {
         say("compaction and transactions leave offsets without a record; --count finds the exact \
@@ -80,6 +90,7 @@ async fn known_ranges(
     let starts =
         admin.list_offsets(partitions.iter().map(|at| (at.clone(), OffsetSpec::Earliest))).await?;
     let starts: BTreeMap<_, _> = successes(starts).0.into_iter().collect();
+
     let ends = admin.list_offsets(starts.keys().map(|at| (at.clone(), OffsetSpec::Latest))).await?;
     let mut logs = LogRanges::new();
     for (at, end) in successes(ends).0 {
@@ -88,6 +99,7 @@ async fn known_ranges(
             _ => say(&format!("the leader of {at} returned no valid offsets")),
         }
     }
+
     let outcome = if logs.len() == partitions.len() { Outcome::Done } else { Outcome::Failed };
     Ok((logs, outcome))
 }
@@ -105,15 +117,18 @@ async fn count_records(
     let mut unfinished: LogRanges = ranges.filter(|(_, range)| !range.is_empty()).collect();
     consumer
         .assign(unfinished.iter().map(|(at, range)| (at.clone(), StartAt::Offset(range.start))))?;
+
     let mut counts: BTreeMap<_, _> = logs.keys().map(|at| (at.clone(), 0)).collect();
     while !unfinished.is_empty() {
         let records = consumer.poll().await?.context("the consumer was closed")?;
         let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
         let Some(&Range { end, .. }) = unfinished.get(&partition) else { continue };
+
         if records.next_offset >= end {
             unfinished.remove(&partition);
             consumer.control().pause(&partition)?;
         }
+
         let count = counts.entry(partition).or_default();
         for record in &records {
             if record?.offset >= end {
@@ -128,6 +143,7 @@ async fn count_records(
 pub(super) async fn empty(admin: &Admin, args: &EmptyArgs) -> anyhow::Result<Outcome> {
     let partitions = select_partitions(admin, &args.selectors.all()).await?;
     let request = admin.delete_records(partitions.into_iter().map(|at| (at, HIGH_WATERMARK)));
+
     let mut emptied = Vec::new();
     let mut refused = Vec::new();
     let mut outcome = Outcome::Done;
@@ -141,6 +157,7 @@ pub(super) async fn empty(admin: &Admin, args: &EmptyArgs) -> anyhow::Result<Out
             }
         }
     }
+
     for of_topic in refused.chunk_by(|a, b| a.topic == b.topic) {
         let topic = &of_topic[0].topic;
         say(&format!(
@@ -150,6 +167,7 @@ pub(super) async fn empty(admin: &Admin, args: &EmptyArgs) -> anyhow::Result<Out
         ));
         outcome = Outcome::Failed;
     }
+
     if !emptied.is_empty() {
         print(&format!("emptied {}\n", partition_list(&emptied)))?;
     }
