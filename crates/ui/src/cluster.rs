@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::app::cluster::{ClusterOutage, ClusterSnapshot};
+use crate::app::usage::DiskFailure;
 use crate::app::{App, AppState, now_ms};
 use crate::faults::broker_states;
 use crate::http::{ApiError, ApiResult, Paging};
@@ -45,10 +46,12 @@ pub(crate) async fn poll_metadata(app: Arc<App>) {
             }
         };
         drop(old);
+
         let is_large = snapshot.outage.is_none() && snapshot.health.partitions > LARGE_PARTITIONS;
         let json = snapshot.to_json();
         app.cluster.set(snapshot, if is_large { LARGE_INTERVAL } else { INTERVAL });
         app.live.publish_state("cluster", "cluster", &json);
+
         app.cluster.wait_until_due(|| app.live.is_wanted("cluster")).await;
     }
 }
@@ -58,11 +61,15 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
     let version = watch.view().version;
     let started_at = Instant::now();
     watch.refresh();
+
     loop {
         tokio::select! {
-            view = watch.changed(version), if !watch.view().closed => return Ok(Arc::clone(&view.cluster)),
+            view = watch.changed(version), if !watch.view().closed => {
+                return Ok(Arc::clone(&view.cluster));
+            }
             () = sleep(RECONNECT_TIME) => {}
         }
+
         let view = watch.view();
         let have_all_failed = view.connection_failures.len() >= view.cluster.nodes().len();
         if have_all_failed || started_at.elapsed() >= METADATA_TIMEOUT {
@@ -82,13 +89,16 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
 async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
     for state in broker_states(&app.config).await.unwrap_or_default() {
         let mut faults = state.faults;
-        faults.extend(Some(state.state).filter(|word| word != "running"));
+        if state.state != "running" {
+            faults.push(state.state);
+        }
         snapshot.health.has_faults |= !faults.is_empty();
         if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state.broker == broker.id)
         {
             broker.faults = faults;
         }
     }
+
     for id in &app.groups.latest().silent_brokers {
         if let Some(broker) =
             snapshot.brokers.get_mut(id).filter(|broker| broker.away_since.is_none())
@@ -97,19 +107,23 @@ async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
             snapshot.health.silent.push(*id);
         }
     }
-    for (id, has_working_disk) in app.usage.latest().disks.failures(now_ms()) {
-        if let Some(broker) =
-            snapshot.brokers.get_mut(&id).filter(|broker| broker.away_since.is_none())
-        {
-            broker.faults.push("disk offline".to_owned());
-            snapshot.health.failed_disks.push(id);
-            // A partition with a second replica in sync gets another leader, or shows that the disk
-            // works again.
-            let alone = snapshot
+
+    for DiskFailure { broker: id, has_working_disk } in app.usage.latest().disks.failures(now_ms())
+    {
+        let Some(broker) = snapshot.brokers.get_mut(&id) else { continue };
+        if broker.away_since.is_some() {
+            continue;
+        }
+        broker.faults.push("disk offline".to_owned());
+        snapshot.health.failed_disks.push(id);
+
+        // A partition with a second replica in sync gets another leader, or shows that the disk
+        // works again.
+        if !has_working_disk {
+            snapshot.health.diskless += snapshot
                 .partitions()
                 .filter(|partition| partition.leader == Some(id) && partition.isr.len() == 1)
                 .count();
-            snapshot.health.diskless += if has_working_disk { 0 } else { alone };
         }
     }
     snapshot
@@ -134,10 +148,9 @@ pub(crate) struct ClusterParams {
 }
 
 pub(crate) async fn get(State(app): AppState, Query(params): Query<ClusterParams>) -> Json<Value> {
-    Json(
-        if params.refresh { app.cluster.refresh().await } else { app.cluster.current().await }
-            .to_json(),
-    )
+    let snapshot =
+        if params.refresh { app.cluster.refresh().await } else { app.cluster.current().await };
+    Json(snapshot.to_json())
 }
 
 pub(crate) async fn get_broker(
@@ -149,6 +162,7 @@ pub(crate) async fn get_broker(
     let mut json = json!(
         snapshot.brokers.get(&id).ok_or_else(|| ApiError::not_found(&format!("broker {id}")))?
     );
+
     let partitions =
         snapshot.partitions().filter(|partition| partition.replicas.contains(&id)).collect();
     json["partitions"] = partition_rows(&app, partitions, &paging).await;

@@ -92,7 +92,10 @@ impl ClusterConfig {
         is_committed_only: bool,
     ) -> milena::Result<Consumer> {
         let mut settings = with_defaults(ClientKind::Consumer, &self.consumer_settings);
-        settings.extend(is_committed_only.then_some(("isolation.level", "read_committed")));
+        if is_committed_only {
+            settings.push(("isolation.level", "read_committed"));
+        }
+
         Consumer::from_properties(settings)
             .set("fetch.min.bytes", "1")
             .set("fetch.max.bytes", "1048576")

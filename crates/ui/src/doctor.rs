@@ -25,15 +25,18 @@ pub(crate) async fn poll(app: Arc<App>) {
         let cluster = app.cluster.latest();
         (cluster.outage.is_some(), cluster.health.clone())
     };
+
     let mut last_run: Option<(Instant, _)> = None;
     loop {
         let is_outdated = || {
             last_run.as_ref().is_none_or(|(at, old)| at.elapsed() >= INTERVAL || *old != health())
         };
         app.diagnosis.wait_until_due(|| app.live.is_wanted(CHANNEL) && is_outdated()).await;
+
         app.live.publish_state(CHANNEL, "doctor", &app.diagnosis.latest().to_json(true));
         let health_before = health();
         let diagnosis = Diagnosis(Some((now_ms(), doctor.run().await)));
+
         app.live.publish_state(CHANNEL, "doctor", &diagnosis.to_json(false));
         app.diagnosis.set(diagnosis, MIN_INTERVAL);
         last_run = Some((Instant::now(), health_before));
@@ -41,8 +44,7 @@ pub(crate) async fn poll(app: Arc<App>) {
 }
 
 pub(crate) async fn get(State(app): AppState, Query(params): Query<ClusterParams>) -> Json<Value> {
-    Json(
-        if params.refresh { app.diagnosis.refresh().await } else { app.diagnosis.current().await }
-            .to_json(false),
-    )
+    let diagnosis =
+        if params.refresh { app.diagnosis.refresh().await } else { app.diagnosis.current().await };
+    Json(diagnosis.to_json(false))
 }

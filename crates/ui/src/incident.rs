@@ -24,10 +24,12 @@ pub(crate) async fn start(State(app): AppState, Json(request): Json<PlayRequest>
     if !(1..=10).contains(&speed) {
         return Err(ApiError::invalid("`speed` must be from 1 to 10"));
     }
+
     let turn = Arc::clone(&app.incident.turn).try_acquire_owned();
     let turn = turn.map_err(|_| {
         ApiError::new(StatusCode::CONFLICT, "the incident is already running: wait until it ends")
     })?;
+
     tokio::task::spawn_blocking(move || {
         let progress = RefCell::new(Value::Null);
         let publish = |running: bool, error: Option<String>| {
@@ -35,11 +37,13 @@ pub(crate) async fn start(State(app): AppState, Json(request): Json<PlayRequest>
                 json!({ "running": running, "error": error, "progress": *progress.borrow() });
             app.live.publish_state("incident", "incident", &state);
         };
+
         publish(true, None);
         let played = (app.incident.player)(speed, &|latest| {
             progress.replace(json!(latest));
             publish(true, None);
         });
+
         *app.incident.plot.lock() = played.clone().ok();
         drop(turn);
         publish(false, played.err());
@@ -54,6 +58,7 @@ pub(crate) async fn plot(State(app): AppState) -> ApiResult<Response> {
         .lock()
         .clone()
         .ok_or_else(|| ApiError::not_found("plot yet: play the incident first"))?;
+
     let headers = [
         ("content-type", "image/svg+xml"),
         ("content-disposition", "attachment; filename=incident.svg"),

@@ -32,6 +32,7 @@ async fn ask<T>(request: impl Future<Output = milena_schemas::Result<T>>) -> Api
     let response = timeout(REGISTRY_TIMEOUT, request)
         .await
         .map_err(|_| ApiError::unavailable(silence_message()))?;
+
     response.map_err(|error| {
         let status = match error.kind() {
             ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
@@ -53,6 +54,7 @@ pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) ->
         })
     });
     let all = all.await?;
+
     let cluster = app.cluster.current().await;
     let of_records = all.into_iter().filter(|subject| {
         // TopicRecordNameStrategy. The name of a record has no `-`, so `orders-eu-a.B` is not of
@@ -63,10 +65,16 @@ pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) ->
     });
     let mut subjects =
         ["value", "key"].map(|part| format!("{topic}-{part}")).into_iter().chain(of_records);
+
     let mut rows = Vec::new();
     for subject in subjects.by_ref().take(MAX_SUBJECTS) {
         match ask(registry.version(&subject, Version::Latest)).await {
-            Ok(latest) => rows.push(json!({ "subject": subject, "version": latest.version, "id": latest.id, "format": latest.schema.format })),
+            Ok(latest) => rows.push(json!({
+                "subject": subject,
+                "version": latest.version,
+                "id": latest.id,
+                "format": latest.schema.format,
+            })),
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
         }
@@ -87,10 +95,9 @@ pub(crate) async fn of_subject(
     Query(params): Query<SubjectParams>,
 ) -> ApiResult {
     let registry = registry(&app)?;
-    let found =
-        ask(registry
-            .version(&params.subject, params.version.map_or(Version::Latest, Version::Number)))
-        .await?;
+    let version = params.version.map_or(Version::Latest, Version::Number);
+    let found = ask(registry.version(&params.subject, version)).await?;
+
     let mut json = schema_json(found.id, &found.schema);
     json["version"] = found.version.into();
     json["versions"] = ask(registry.versions(&params.subject)).await?.into();
@@ -106,7 +113,13 @@ fn schema_json(id: i32, schema: &Schema) -> Value {
         .references
         .iter()
         .map(|to| json!({ "name": to.name, "subject": to.subject, "version": to.version }));
-    json!({ "id": id, "format": schema.format, "text": schema.text, "references": references.collect::<Value>() })
+
+    json!({
+        "id": id,
+        "format": schema.format,
+        "text": schema.text,
+        "references": references.collect::<Value>(),
+    })
 }
 
 /// The schema with which a key or a value is written.

@@ -69,6 +69,7 @@ impl UiServer {
                 "cannot listen for the page: {error}: choose another address with --listen"
             ))
         })?;
+
         let access = Access::new(config, listener.local_addr()?);
         let access =
             access.map_err(|reason| io::Error::new(io::ErrorKind::InvalidInput, reason))?;
@@ -94,9 +95,11 @@ impl UiServer {
         if self.access.allows_writes() {
             config.producer()?;
         }
+
         if faults::broker_states(&config).await.is_err() {
             config.control = None;
         }
+
         let app = Arc::new(App {
             allows_writes: self.access.allows_writes(),
             admin: config.admin()?,
@@ -111,12 +114,14 @@ impl UiServer {
             records: RecordAccess::new(),
             incident: Incident::new(player),
         });
+
         let mut tasks = JoinSet::new();
         tasks.spawn(cluster::poll_metadata(Arc::clone(&app)));
         tasks.spawn(doctor::poll(Arc::clone(&app)));
         tasks.spawn(poll_usage(Arc::clone(&app)));
         tasks.spawn(groups::poll(Arc::clone(&app)));
         tasks.spawn(faults::watch(Arc::clone(&app)));
+
         let routes = Router::new()
             .nest("/api", api(app))
             .fallback(get(serve_asset))
@@ -185,15 +190,14 @@ async fn accept(listener: TcpListener, router: Router, needs_token: bool) {
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
+
         let _ = socket.set_nodelay(true);
         let is_crowded = connections.len() >= MAX_CONNECTIONS / 2;
+        let header_timeout =
+            if is_crowded && needs_token { CROWDED_HEADER_TIMEOUT } else { HEADER_TIMEOUT };
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(if is_crowded && needs_token {
-                CROWDED_HEADER_TIMEOUT
-            } else {
-                HEADER_TIMEOUT
-            })
+            .header_read_timeout(header_timeout)
             .max_buf_size(MAX_HEADER_BYTES)
             // Idle connections must not take all places.
             .keep_alive(!is_crowded)

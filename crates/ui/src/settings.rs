@@ -23,6 +23,7 @@ async fn describe(app: &App, resource: ConfigResource) -> ApiResult {
     let mut entries =
         app.admin.describe_configs([resource]).include_documentation().await?.all()?.concat();
     entries.sort_by_key(|entry| (entry.is_default, entry.source != ConfigSource::DynamicTopic));
+
     let rows = entries.iter().map(|entry| {
         json!({
             "name": entry.name,
@@ -54,6 +55,7 @@ pub(crate) async fn change(
         Some(value) => alteration.set(change.name, value),
         None => alteration.delete(change.name),
     };
+
     app.admin.incremental_alter_configs([alteration]).await?.all()?;
     app.topic_stats.expire(&topic);
     Ok(Json(json!({ "ok": true })))

@@ -1,4 +1,5 @@
-//! [`ClusterSnapshot`]: the metadata of the last poll, with its counts and its changes. It does no I/O.
+//! [`ClusterSnapshot`]: the metadata of the last poll, with its counts and its changes. It does no
+//! I/O.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -49,7 +50,7 @@ pub(crate) struct BrokerRow {
     leads: usize,
     replicas: usize,
     in_sync: usize,
-    /// The faults of an embedded cluster, `no response` and `disk offline`.
+    /// The faults of an embedded cluster, `no answer` and `disk offline`.
     pub(crate) faults: Vec<String>,
 }
 
@@ -91,6 +92,7 @@ impl TopicHealth {
             squares.sort_by_key(|(_, severity)| Reverse(*severity));
             squares.truncate(MAX_MAP_SQUARES);
         }
+
         json!({
             "name": self.info.name,
             "internal": self.info.is_internal,
@@ -118,6 +120,7 @@ impl ClusterSnapshot {
         topics.sort_by_cached_key(|topic| {
             (topic.leaderless == 0, topic.under_replicated == 0, Arc::clone(&topic.info.name))
         });
+
         let mut next = Self {
             topics,
             updated_at: Some(now),
@@ -125,6 +128,7 @@ impl ClusterSnapshot {
             ..Self::default()
         };
         next.brokers = self.next_brokers(&metadata, now);
+
         next.health = Health {
             brokers: next.brokers.len(),
             away: next
@@ -143,11 +147,11 @@ impl ClusterSnapshot {
             ..Health::default()
         };
         next.metadata = Some(metadata);
+
         if self.metadata.is_some() {
-            for text in
-                [self.broker_changes(&next), self.topic_changes(&next), self.leader_changes(&next)]
-                    .concat()
-            {
+            let changes =
+                [self.broker_changes(&next), self.topic_changes(&next), self.leader_changes(&next)];
+            for text in changes.concat() {
                 next.changes.push_front((now, text));
             }
             next.changes.truncate(MAX_CHANGES);
@@ -174,6 +178,7 @@ impl ClusterSnapshot {
                 },
             );
         }
+
         for partition in metadata.topics().flat_map(|topic| &topic.partitions) {
             for &id in partition.replicas.iter() {
                 let broker = brokers.entry(id).or_insert_with(|| {
@@ -202,6 +207,7 @@ impl ClusterSnapshot {
         };
         let gone = self.brokers.keys().filter(|id| serves(self, **id) && !serves(next, **id));
         let joined = next.brokers.keys().filter(|id| !serves(self, **id) && serves(next, **id));
+
         gone.map(|id| format!("Broker {id} left the cluster"))
             .chain(joined.map(|id| format!("Broker {id} joined the cluster")))
             .collect()
@@ -222,14 +228,14 @@ impl ClusterSnapshot {
                 counted(info.partitions.len(), "partition")
             ))
         });
+
         let mut all =
             deleted.map(|topic| format!("Topic {} deleted", topic.info.name)).chain(grown);
         let mut named: Vec<_> = all.by_ref().take(MAX_NAMED_TOPICS).collect();
-        named.extend(
-            Some(all.count())
-                .filter(|more| *more > 0)
-                .map(|more| format!("{} changed", counted(more, "more topic"))),
-        );
+        let more = all.count();
+        if more > 0 {
+            named.push(format!("{} changed", counted(more, "more topic")));
+        }
         named
     }
 
@@ -243,6 +249,7 @@ impl ClusterSnapshot {
                 *moves.entry((old.leader, new.leader)).or_default() += 1;
             }
         }
+
         let texts = moves.into_iter().map(|(leaders, count)| match leaders {
             (Some(old), Some(new)) => {
                 format!("{} moved from {old} to {new}", counted(count, "leader"))

@@ -37,6 +37,7 @@ impl CommitProgress {
             if !has_members || partition.is_topic_unassigned || partition.lag().unwrap_or(0) <= 1 {
                 continue;
             }
+
             let PartitionLag { committed, share_lag, .. } = *partition;
             let since = match previous.get(id) {
                 // A share group can finish records without moving its start offset.

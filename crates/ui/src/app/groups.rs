@@ -85,10 +85,11 @@ impl WatchedGroup {
 
     /// Whether `first_unread` is still the first unread record.
     pub(crate) fn knows_first_unread(&self) -> bool {
-        let both = self.first_unread.as_ref().zip(self.slowest());
-        both.is_some_and(|(unread, (id, slowest))| {
-            unread.position.0 == *id && Some(unread.position.1) == slowest.next_offset()
-        })
+        let Some(unread) = &self.first_unread else { return false };
+        let Some((id, slowest)) = self.slowest() else { return false };
+
+        let (unread_id, unread_offset) = &unread.position;
+        unread_id == id && Some(*unread_offset) == slowest.next_offset()
     }
 
     /// Returns since when the group has been stuck in any partition, of one topic or of all.
@@ -102,6 +103,7 @@ impl WatchedGroup {
         if self.lag(None)? == 0 {
             return Some(0);
         }
+
         let unread = self.first_unread.as_ref()?;
         let at = if self.knows_first_unread() { self.updated_at } else { unread.read_at };
         Some((at - unread.timestamp?).max(0))
@@ -113,6 +115,9 @@ impl WatchedGroup {
 
     pub(crate) fn row(&self, topic: Option<&str>) -> Value {
         let summary = self.summary(topic);
+        let is_topic_unassigned = topic.is_some()
+            && self.partitions_of(topic).all(|partition| partition.is_topic_unassigned);
+
         json!({
             "name": self.description.group_id,
             "type": self.description.group_type.as_str(),
@@ -122,7 +127,7 @@ impl WatchedGroup {
             "unknown": summary.unknown_partitions,
             "beyond_end": summary.partitions_beyond_end,
             "deleted_unread": summary.deleted_unread,
-            "topic_unassigned": topic.is_some() && self.partitions_of(topic).all(|partition| partition.is_topic_unassigned),
+            "topic_unassigned": is_topic_unassigned,
             "old_since": self.old_since,
             "behind_ms": self.behind_ms(),
             "lags": self.history.spark(),
@@ -153,8 +158,14 @@ impl WatchedGroup {
             })
         });
         let members = members.iter().map(|member| {
-            json!({ "id": member.member_id, "client_id": member.client_id, "host": member.host, "partitions": member.assignment.len() })
+            json!({
+                "id": member.member_id,
+                "client_id": member.client_id,
+                "host": member.host,
+                "partitions": member.assignment.len(),
+            })
         });
+
         let mut json = self.row(None);
         json["topics"] = json!(self.topics());
         json["history"] = json!(self.history);
@@ -184,6 +195,7 @@ impl GroupsSnapshot {
             is_named(&group.description.group_id) || group.topics().into_iter().any(is_named)
         });
         groups.retain(|group| topic.is_none_or(|topic| group.topics().contains(topic)));
+
         groups.sort_by_cached_key(|group| {
             (
                 group.description.group_id != params.filter,
@@ -193,6 +205,7 @@ impl GroupsSnapshot {
                 Reverse(group.lag(topic)),
             )
         });
+
         let mut list = paging.to_json(
             groups.len(),
             paging.select(&groups, MAX_ROWS).iter().map(|group| group.row(topic)),

@@ -1,4 +1,5 @@
-//! [`Health`]: the metadata of the last poll in a sentence. Causes and remedies come from the doctor.
+//! [`Health`]: the metadata of the last poll in a sentence. Causes and remedies come from the
+//! doctor.
 
 use serde_json::{Value, json};
 
@@ -25,7 +26,18 @@ pub(crate) struct Health {
 
 impl Health {
     pub(crate) fn to_json(&self) -> Value {
-        let alert = match &self.away[..] {
+        let (level, effect) = self.level_and_effect();
+        json!({
+            "level": level,
+            "alert": self.alert(),
+            "effect": effect,
+            "reasons": self.reasons(),
+        })
+    }
+
+    /// Names the most serious problem.
+    fn alert(&self) -> String {
+        match &self.away[..] {
             [] if self.silent.len() == 1 => format!("Broker {} does not answer.", self.silent[0]),
             [] if !self.silent.is_empty() => {
                 format!("{} brokers do not answer.", self.silent.len())
@@ -44,35 +56,38 @@ impl Health {
             [one] => format!("Broker {one} is away."),
             [first, second] => format!("Brokers {first} and {second} are away."),
             many => format!("{} brokers are away.", many.len()),
-        };
-        let is_whole = self.away.is_empty()
-            && self.failed_disks.is_empty()
-            && self.under_replicated == 0
-            && !self.has_faults;
-        let (level, effect) = match self.leaderless + self.diskless {
-            offline @ 1.. => {
-                ("bad", format!("{} cannot be read or written.", counted(offline, "partition")))
-            }
-            _ if !self.silent.is_empty() => {
-                ("bad", "Some partitions may be out of reach from here.".to_owned())
-            }
-            _ if self.has_faults && self.away.is_empty() => {
-                ("warn", "Clients may feel it.".to_owned())
-            }
-            // Say nothing about writes. They depend on min.insync.replicas, which the doctor
-            // checks.
-            _ if self.under_replicated > 0 => ("warn", "Everything can be read.".to_owned()),
-            _ => (
-                if is_whole { "ok" } else { "warn" },
-                "Everything can be read and written.".to_owned(),
-            ),
-        };
-        json!({ "level": level, "alert": alert, "effect": effect, "reasons": self.reasons() })
+        }
+    }
+
+    fn level_and_effect(&self) -> (&'static str, String) {
+        let offline = self.leaderless + self.diskless;
+        if offline > 0 {
+            return (
+                "bad",
+                format!("{} cannot be read or written.", counted(offline, "partition")),
+            );
+        }
+        if !self.silent.is_empty() {
+            return ("bad", "Some partitions may be out of reach from here.".to_owned());
+        }
+        if self.has_faults && self.away.is_empty() {
+            return ("warn", "Clients may feel it.".to_owned());
+        }
+
+        // Say nothing about writes. They depend on min.insync.replicas, which the doctor checks.
+        if self.under_replicated > 0 {
+            return ("warn", "Everything can be read.".to_owned());
+        }
+
+        let is_whole = self.away.is_empty() && self.failed_disks.is_empty() && !self.has_faults;
+        let level = if is_whole { "ok" } else { "warn" };
+        (level, "Everything can be read and written.".to_owned())
     }
 
     fn reasons(&self) -> Vec<String> {
         let have =
             |count| format!("{} {}", grouped(count), if count == 1 { "has" } else { "have" });
+
         let leaders = match (self.partitions, self.leaderless) {
             (0, _) => return vec!["There are no topics yet.".to_owned()],
             _ if self.diskless > 0 => {
@@ -87,6 +102,7 @@ impl Health {
                 format!("Of {}, {} no leader.", counted(all, "partition"), have(leaderless))
             }
         };
+
         let replicas = match (self.under_replicated, self.last_replica) {
             (0, _) if self.leaderless > 0 => return vec![leaders],
             (0, _) => "All replicas are in sync.".to_owned(),

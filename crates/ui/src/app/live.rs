@@ -67,6 +67,7 @@ impl EventLog {
             self.change_bytes -= old.text.len();
             self.last_expired_id = old.id;
         }
+
         self.change_bytes += text.len();
         let event = self.event(channel, text, now);
         self.changes.push_back(event);
@@ -80,16 +81,19 @@ impl EventLog {
             parts.push(Bytes::from_static(b"retry: 1000\nevent: reset\ndata: {}\n\n"));
             *seen = 0;
         }
+
         let changes = self.changes.iter().rev().take_while(|event| event.id > *seen);
         let states = self.states.values().filter(|event| event.id > *seen);
         let mut events: Vec<_> =
             changes.chain(states).filter(|event| channels.contains(&event.channel)).collect();
         events.sort_by_key(|event| event.id);
+
         parts.extend(
             events
                 .iter()
                 .flat_map(|event| [Bytes::from(format!("id: {}\n", event.id)), event.text.clone()]),
         );
+
         *seen = self.last_id;
         parts
     }
@@ -198,6 +202,7 @@ pub(crate) async fn get(
     let mut seen =
         headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
     let mut log = app.live.log.subscribe();
+
     Ok(stream("text/event-stream", move |out| async move {
         let _permit = permit;
         let subscription = LiveSubscription::new(app, &params.want);
@@ -206,6 +211,7 @@ pub(crate) async fn get(
             for part in parts {
                 out.send(part).await?;
             }
+
             if timeout(PING_INTERVAL, log.changed()).await.is_err() {
                 out.send(Bytes::from_static(b":\n\n")).await?;
             }

@@ -30,19 +30,33 @@ impl Place {
 
 /// The latest long places by name.
 #[derive(Default)]
-pub(crate) struct SavedPlaces(Mutex<VecDeque<(String, String)>>);
+pub(crate) struct SavedPlaces(Mutex<VecDeque<SavedPlace>>);
+
+struct SavedPlace {
+    name: String,
+    text: String,
+}
 
 impl SavedPlaces {
     pub(crate) fn parse(&self, text: &str) -> ApiResult<(ReadDirection, Place)> {
         if text.contains(":saved-") {
-            let saved =
-                self.0.lock().iter().find(|(name, _)| name == text).map(|(_, place)| place.clone());
+            let saved = self
+                .0
+                .lock()
+                .iter()
+                .find(|place| place.name == text)
+                .map(|place| place.text.clone());
             return saved.as_deref().and_then(parse).ok_or_else(|| {
                 ApiError::invalid("this place has expired: start at the newest records")
             });
         }
-        parse(text).ok_or_else(|| ApiError::invalid("invalid `from`: use newest, oldest, follow, time:MILLISECONDS, offset:N, or `next` \
-            of a response"))
+
+        parse(text).ok_or_else(|| {
+            ApiError::invalid(
+                "invalid `from`: use newest, oldest, follow, time:MILLISECONDS, offset:N, or \
+                 `next` of a response",
+            )
+        })
     }
 
     /// Returns the text that [`parse`](Self::parse) takes. `None` without offsets.
@@ -59,17 +73,19 @@ impl SavedPlaces {
             StartAt::Beginning => format!("{partition}.0"),
             _ => format!("{partition}.{}", i64::MAX),
         };
+
         let offsets: Vec<String> = starts.map(pair).collect();
         let place = format!("{kind}:{}", offsets.join(","));
         if place.len() <= MAX_PLACE_BYTES {
             return (!offsets.is_empty()).then_some(place);
         }
+
         let name = format!("{kind}:saved-{:x}", rand::random::<u64>());
         let mut saved = self.0.lock();
-        while saved.iter().map(|(_, place)| place.len()).sum::<usize>() > MAX_SAVED_BYTES {
+        while saved.iter().map(|place| place.text.len()).sum::<usize>() > MAX_SAVED_BYTES {
             saved.pop_front();
         }
-        saved.push_back((name.clone(), place));
+        saved.push_back(SavedPlace { name: name.clone(), text: place });
         Some(name)
     }
 }
@@ -85,6 +101,7 @@ fn parse(text: &str) -> Option<(ReadDirection, Place)> {
         Some((partition.parse::<i32>().ok()?, start))
     };
     let offsets = |list: &str| list.split(',').map(pair).collect::<Option<_>>().map(Place::Starts);
+
     Some(match text.split_once(':').unwrap_or((text, "")) {
         ("" | "newest", "") => (ReadDirection::Backward, Place::Common(StartAt::End)),
         ("oldest", "") => (ReadDirection::Forward, Place::Common(StartAt::Beginning)),

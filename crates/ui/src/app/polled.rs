@@ -13,15 +13,21 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct Polled<T> {
-    /// The value, and the time at which it becomes stale. No time before the first poll.
-    latest: watch::Sender<(Arc<T>, Option<Instant>)>,
+    latest: watch::Sender<PollResult<T>>,
     requested: Notify,
+}
+
+#[derive(Default)]
+struct PollResult<T> {
+    value: Arc<T>,
+    /// `None` before the first poll.
+    stale_at: Option<Instant>,
 }
 
 impl<T> Polled<T> {
     /// Returns the last value, however old it is.
     pub(crate) fn latest(&self) -> Arc<T> {
-        Arc::clone(&self.latest.borrow().0)
+        Arc::clone(&self.latest.borrow().value)
     }
 
     /// Returns the value, after a poll if it is stale.
@@ -34,7 +40,9 @@ impl<T> Polled<T> {
         let mut changes = self.latest.subscribe();
         self.request();
         let _ = timeout(REFRESH_TIMEOUT, changes.changed()).await;
-        let _ = changes.wait_for(|(_, stale_at)| stale_at.is_some()).await;
+
+        // Before the first poll there is no old value to take, so this wait has no timeout.
+        let _ = changes.wait_for(|latest| latest.stale_at.is_some()).await;
         self.latest()
     }
 
@@ -44,7 +52,8 @@ impl<T> Polled<T> {
     }
 
     pub(crate) fn set(&self, value: T, interval: Duration) {
-        self.latest.send_replace((Arc::new(value), Some(Instant::now() + interval)));
+        let stale_at = Some(Instant::now() + interval);
+        self.latest.send_replace(PollResult { value: Arc::new(value), stale_at });
     }
 
     /// Waits until a poll is requested, or until the value is stale and wanted. Returns whether it
@@ -53,6 +62,7 @@ impl<T> Polled<T> {
         if !self.is_stale() {
             sleep(MIN_INTERVAL).await;
         }
+
         loop {
             if timeout(MIN_INTERVAL, self.requested.notified()).await.is_ok() {
                 return true;
@@ -64,6 +74,6 @@ impl<T> Polled<T> {
     }
 
     fn is_stale(&self) -> bool {
-        self.latest.borrow().1.is_none_or(|stale_at| stale_at <= Instant::now())
+        self.latest.borrow().stale_at.is_none_or(|stale_at| stale_at <= Instant::now())
     }
 }

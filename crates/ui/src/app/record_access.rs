@@ -47,7 +47,7 @@ impl RecordAccess {
     /// Forgets the histograms of a topic, unless that would have to wait for a measurement.
     pub(crate) fn expire_histograms(&self, topic: &str) {
         if let Ok(mut cache) = self.histograms.try_lock() {
-            cache.retain(|kept| *kept.key.0 != *topic);
+            cache.retain(|kept| *kept.key.topic != *topic);
         }
     }
 
@@ -70,9 +70,17 @@ pub(crate) struct HistogramParams {
 /// The latest histograms, oldest first.
 pub(crate) type HistogramCache = VecDeque<KeptHistogram>;
 
+/// A kept histogram is used only for a request that agrees in all of this.
+#[derive(PartialEq)]
+pub(crate) struct HistogramKey {
+    pub(crate) topic: Arc<str>,
+    pub(crate) topic_id: Uuid,
+    pub(crate) available_partitions: usize,
+    pub(crate) params: HistogramParams,
+}
+
 pub(crate) struct KeptHistogram {
-    /// With the number of available partitions.
-    pub(crate) key: (Arc<str>, Uuid, usize, HistogramParams),
+    pub(crate) key: HistogramKey,
     pub(crate) expires_at: i64,
     pub(crate) json: Value,
 }

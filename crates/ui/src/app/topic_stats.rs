@@ -1,4 +1,5 @@
-//! [`TopicStatsCache`]: records, rates and retention of the topics that were on a screen. All tabs share it.
+//! [`TopicStatsCache`]: records, rates and retention of the topics that were on a screen. All tabs
+//! share it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -45,8 +46,9 @@ impl History {
     /// Returns the start of the growth, if the value has grown at least three times in a row up to
     /// now.
     pub(crate) fn growing_since(&self) -> Option<i64> {
-        let pairs = self.0.iter().rev().zip(self.0.iter().rev().skip(1));
-        pairs.take_while(|(new, old)| new.1 > old.1).skip(2).last().map(|(_, old)| old.0)
+        let newest_first = self.0.iter().rev().zip(self.0.iter().rev().skip(1));
+        let growing = newest_first.take_while(|((_, new), (_, old))| new > old);
+        growing.skip(2).last().map(|(_, (started_at, _))| *started_at)
     }
 }
 
@@ -77,19 +79,22 @@ impl TopicStats {
         now: i64,
     ) {
         self.records = count_records(starts, &ends);
+
         self.rates.clear();
         let elapsed_ms = now - self.offsets_read_at;
+        let is_recent = (1..SETTINGS_INTERVAL_MS).contains(&elapsed_ms);
         for ((partition, old), new) in topic.partitions.iter().zip(&self.ends).zip(&ends) {
-            if let (Some(leader), Some(old), Some(new), 1..SETTINGS_INTERVAL_MS) =
-                (partition.leader, old, new, elapsed_ms)
+            if is_recent && let (Some(leader), Some(old), Some(new)) = (partition.leader, old, new)
             {
                 *self.rates.entry(leader).or_default() +=
                     (new - old).max(0) as f64 * 1e3 / elapsed_ms as f64;
             }
         }
+
         if let Some(rate) = self.rate() {
             self.history.push(now, rate);
         }
+
         self.ends = ends;
         self.offsets_read_at = now;
     }
@@ -116,9 +121,11 @@ impl TopicStatsCache {
         let _turn = self.offsets_turn.lock().await;
         let due = self.due(topics, |stats| stats.offsets_read_at + SAMPLE_INTERVAL_MS);
         let partitions = led_partitions(due.iter().flat_map(|topic| &topic.partitions));
+
         let starts = known_offsets(admin, &partitions, OffsetSpec::Earliest).await;
         let answered: Vec<_> = starts.keys().cloned().collect();
         let ends = known_offsets(admin, &answered, OffsetSpec::Latest).await;
+
         for topic in due {
             let [starts, ends] = [&starts, &ends].map(|offsets| {
                 let ids = topic
@@ -137,6 +144,7 @@ impl TopicStatsCache {
         if due.is_empty() {
             return;
         }
+
         let request =
             admin.describe_configs(due.iter().map(|topic| ConfigResource::topic(&*topic.name)));
         let described = request.timeout(POLL_TIMEOUT).await;
@@ -144,13 +152,15 @@ impl TopicStatsCache {
             if entries.as_ref().is_err_and(milena::Error::is_retriable) {
                 continue;
             }
+
             let kept = entries
                 .into_iter()
                 .flatten()
                 .filter(|entry| KEPT_SETTINGS.contains(&entry.name.as_str()));
             let settings = kept.filter_map(|entry| Some((entry.name, entry.value?))).collect();
             self.update(&topic.name, |stats| {
-                (stats.settings, stats.settings_read_at) = (settings, now_ms())
+                stats.settings = settings;
+                stats.settings_read_at = now_ms();
             });
         }
     }
@@ -201,6 +211,7 @@ impl TopicStatsCache {
     fn update(&self, topic: &Arc<str>, change: impl FnOnce(&mut TopicStats)) {
         let mut known = self.topics.lock();
         change(known.entry(Arc::clone(topic)).or_default());
+
         if known.len() > MAX_TOPICS
             && let Some((oldest, _)) = known
                 .iter()
@@ -230,6 +241,7 @@ pub(crate) async fn known_offsets(
     if partitions.is_empty() {
         return BTreeMap::new();
     }
+
     let request = admin.list_offsets(partitions.iter().map(|partition| (partition.clone(), spec)));
     let found = request.timeout(POLL_TIMEOUT).await.into_iter().flatten();
     found.filter_map(|(partition, offset)| Some((partition, offset.ok()??))).collect()

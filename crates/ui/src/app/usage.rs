@@ -45,6 +45,13 @@ pub(crate) struct LogDirRow {
     usable_bytes: Option<i64>,
 }
 
+/// A broker with a failed log directory.
+#[derive(PartialEq)]
+pub(crate) struct DiskFailure {
+    pub(crate) broker: i32,
+    pub(crate) has_working_disk: bool,
+}
+
 impl Disks {
     pub(crate) fn topic_size(&self, topic: &str) -> Option<i64> {
         self.sizes.get(topic)?.iter().flatten().copied().reduce(i64::saturating_add)
@@ -54,15 +61,20 @@ impl Disks {
         *self.sizes.get(topic)?.get(usize::try_from(partition).ok()?)?
     }
 
-    /// Returns the brokers with a failed log directory, and whether each has a working one. Returns
-    /// none if the figures are old.
-    pub(crate) fn failures(&self, now: i64) -> Vec<(i32, bool)> {
-        let is_recent = now - self.read_at < 2 * DISKS_INTERVAL_MS;
-        let failed = self
-            .log_dirs
-            .iter()
-            .filter(|(_, dirs)| is_recent && dirs.iter().any(|dir| dir.error.is_some()));
-        failed.map(|(id, dirs)| (*id, dirs.iter().any(|dir| dir.error.is_none()))).collect()
+    /// Returns the brokers with a failed log directory, or none if the figures are old.
+    pub(crate) fn failures(&self, now: i64) -> Vec<DiskFailure> {
+        if now - self.read_at >= 2 * DISKS_INTERVAL_MS {
+            return Vec::new();
+        }
+
+        let mut failures = Vec::new();
+        for (&broker, dirs) in &self.log_dirs {
+            if dirs.iter().any(|dir| dir.error.is_some()) {
+                let has_working_disk = dirs.iter().any(|dir| dir.error.is_none());
+                failures.push(DiskFailure { broker, has_working_disk });
+            }
+        }
+        failures
     }
 
     /// Asks one broker after the other, because each response lists all its replicas.
@@ -73,15 +85,17 @@ impl Disks {
             .map(|topic| (Arc::clone(&topic.info.name), vec![None; topic.info.partitions.len()]))
             .collect();
         let mut disks = Self { read_at: now_ms(), sizes, log_dirs: BTreeMap::new() };
+
         for broker in cluster.brokers.values() {
             if broker.away_since.is_some() {
                 continue;
             }
+
             let described = app.admin.describe_log_dirs([broker.id]).timeout(POLL_TIMEOUT).await;
             // Without the permission to ask, the page shows no sizes.
-            for dir in
-                described.and_then(milena::admin::PerItem::all).into_iter().flatten().flatten()
-            {
+            let Ok(dirs) = described.and_then(milena::admin::PerItem::all) else { continue };
+
+            for dir in dirs.into_iter().flatten() {
                 for (id, replica) in &dir.replicas {
                     if let Some(size) = disks
                         .sizes
@@ -91,6 +105,7 @@ impl Disks {
                         *size = Some(replica.size).max(*size);
                     }
                 }
+
                 disks.log_dirs.entry(broker.id).or_default().push(LogDirRow {
                     size: dir
                         .replicas
@@ -114,6 +129,7 @@ pub(crate) async fn poll_usage(app: Arc<App>) {
         app.usage.wait_until_due(|| app.live.is_wanted("usage")).await;
         let cluster = app.cluster.current().await;
         let mut usage = Usage::clone(&app.usage.latest());
+
         let is_small = cluster.topics.len() <= MAX_TOPIC_ROWS
             && cluster.health.partitions <= MAX_MEASURED_PARTITIONS;
         let failures = usage.disks.failures(now_ms());
@@ -128,14 +144,18 @@ pub(crate) async fn poll_usage(app: Arc<App>) {
             app.usage.set(usage.clone(), INTERVAL);
             app.cluster.request();
         }
+
         usage.rates.retain(|(at, _)| now_ms() - at < RATE_HISTORY_MS);
         if cluster.outage.is_none() && is_small && app.live.is_wanted("usage") {
             let topics: Vec<_> =
                 cluster.topics.iter().map(|topic| Arc::clone(&topic.info)).collect();
             app.topic_stats.refresh_offsets(&app.admin, &topics).await;
             let rates = app.topic_stats.leader_rates(&topics);
-            usage.rates.extend((!rates.is_empty()).then(|| (now_ms(), rates)));
+            if !rates.is_empty() {
+                usage.rates.push_back((now_ms(), rates));
+            }
         }
+
         let json =
             json!({ "log_dirs": usage.disks.log_dirs, "rates": is_small.then_some(&usage.rates) });
         app.live.publish_state("usage", "usage", &json);

@@ -22,6 +22,7 @@ impl ControlConnection {
         let missing = || ApiError::not_found("control port: only an embedded cluster has faults");
         let port =
             ControlPort::find(&config.control.as_ref().ok_or_else(missing)?.dir).map_err(broken)?;
+
         let mut client = ControlClient::connect(&port).await.map_err(broken)?;
         client.send(&request).await.map_err(broken)?;
         Ok(Self(client))
@@ -53,10 +54,12 @@ pub(crate) async fn broker_states(config: &ClusterConfig) -> ApiResult<Vec<Repor
 pub(crate) async fn post(State(app): AppState, Json(body): Json<Value>) -> ApiResult {
     let request = ControlRequest::parse(body.to_string().as_bytes());
     let request = request.map_err(|(_, error)| ApiError::invalid(error.message))?;
+
     // The other commands would read and write records without the permissions of the page's login.
     if !request.command.is_for_people() {
         return Err(ApiError::invalid("the page takes only the commands of `milena cluster`"));
     }
+
     let mut result: Value = ControlConnection::send(&app.config, request).await?.next().await?;
     result["ok"] = true.into();
     app.cluster.request();

@@ -1,4 +1,5 @@
-//! [`ProbeProducer`]: sends records at a steady rate with acks=all, and measures how long they wait.
+//! [`ProbeProducer`]: sends records at a steady rate with acks=all, and measures how long they
+//! wait.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -64,6 +65,7 @@ impl ProbeProducer {
         {
             return Err(error);
         }
+
         let builder = Producer::from_properties(app.config.producer_settings.clone());
         let producer = builder.set("client.id", PROBE_TOPIC).set("linger.ms", "0").build()?;
         let partitions =
@@ -73,6 +75,8 @@ impl ProbeProducer {
                 waits: Waits::default(),
             });
         let partitions: Vec<_> = partitions.collect();
+
+        // Each tick sends one record to each partition.
         let mut ticks =
             interval(Duration::from_secs(partitions.len().max(1) as u64) / RECORDS_PER_SECOND);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -85,6 +89,7 @@ impl ProbeProducer {
             while self.ticks.poll_tick(context).is_ready() {
                 self.send();
             }
+
             for ProbedPartition { in_flight, waits, .. } in &mut self.partitions {
                 while let Some((sent_at, delivery)) = in_flight.front_mut()
                     && let Poll::Ready(result) = Pin::new(delivery).poll(context)

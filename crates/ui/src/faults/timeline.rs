@@ -1,4 +1,5 @@
-//! [`Timeline`]: the leaders of the probe's partitions over time, and the effect of each fault. It does no I/O.
+//! [`Timeline`]: the leaders of the probe's partitions over time, and the effect of each fault. It
+//! does no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -56,15 +57,21 @@ impl Timeline {
                 ("isr", json!(old.isr), json!(new.isr)),
             ] {
                 if old != new {
-                    changes.push((
-                        kind,
-                        json!({ "kind": kind, "partition": id, "old": old, "new": new, "at": report.at }),
-                    ));
+                    let change = json!({
+                        "kind": kind,
+                        "partition": id,
+                        "old": old,
+                        "new": new,
+                        "at": report.at,
+                    });
+                    changes.push((kind, change));
                 }
             }
         }
+
         self.changes.extend(changes.iter().map(|(_, change)| change.clone()));
         self.changes.drain(..self.changes.len().saturating_sub(MAX_CHANGES));
+
         self.report = report;
         self.update_effects();
         self.extend_bands();
@@ -74,10 +81,9 @@ impl Timeline {
     fn update_effects(&mut self) {
         let WatchedCluster { at, faults, partitions, .. } = &self.report;
         self.effects.retain(|id, _| faults.iter().any(|fault| fault.fault == *id));
-        for fault in faults
-            .iter()
-            .filter(|fault| self.probing_since.is_some_and(|since| since <= fault.began_at))
-        {
+
+        let Some(probing_since) = self.probing_since else { return };
+        for fault in faults.iter().filter(|fault| probing_since <= fault.began_at) {
             let new_effect = |band| PartitionEffect {
                 role: role_in(band, fault),
                 longest_wait_ms: 0.0,
@@ -88,6 +94,7 @@ impl Timeline {
                 .effects
                 .entry(fault.fault)
                 .or_insert_with(|| self.bands.iter().map(new_effect).collect());
+
             for (effect, partition) in effects.iter_mut().zip(partitions) {
                 let has_moved = effect.role == "leader"
                     && partition.leader.is_some()
@@ -103,11 +110,13 @@ impl Timeline {
         let WatchedCluster { at, partitions, .. } = &self.report;
         let silent = silent_brokers(&self.report);
         self.bands.resize_with(partitions.len(), VecDeque::new);
+
         for (band, partition) in self.bands.iter_mut().zip(partitions) {
             let leader = partition.leader.filter(|leader| !silent.contains(leader));
             if band.back().is_none_or(|last| last.leader != leader || last.isr != partition.isr) {
                 band.push_back(BandSegment { at: *at, leader, isr: partition.isr.clone() });
             }
+
             while band.get(1).is_some_and(|next| next.at < at - BAND_MS) {
                 band.pop_front();
             }
@@ -117,12 +126,12 @@ impl Timeline {
     /// Takes the waits of each partition in the interval that ends `now`.
     pub(super) fn add_waits(&mut self, now: i64, partitions: &[Waits]) {
         self.probing_since.get_or_insert(now);
-        for fault in self
-            .report
-            .faults
-            .iter()
-            .filter(|fault| fault.ended_at.is_none_or(|end| now < end + AFTERMATH_MS))
-        {
+
+        for fault in &self.report.faults {
+            if fault.ended_at.is_some_and(|end| now >= end + AFTERMATH_MS) {
+                continue;
+            }
+
             for (effect, waits) in
                 self.effects.get_mut(&fault.fault).into_iter().flatten().zip(partitions)
             {

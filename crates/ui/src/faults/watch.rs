@@ -33,6 +33,7 @@ pub(crate) async fn watch(app: Arc<App>) {
     if app.config.control.is_none() {
         return;
     }
+
     loop {
         if !app.live.is_wanted(CHANNEL) {
             sleep(Duration::from_millis(100)).await;
@@ -51,10 +52,12 @@ async fn watch_while_wanted(app: &App) -> ApiResult<()> {
     let mut timeline = Timeline::default();
     let mut clients = ClientRates::default();
     timeline.apply(reports.next().await?);
+
     let (sender, mut measured) = mpsc::channel(1);
     let mut probe = Box::pin(run_probe(app, timeline.report.brokers.len(), sender));
     let mut wanted_at = Instant::now();
     let mut probe_error = None;
+
     while wanted_at.elapsed() < if timeline.has_recent_fault() { FAULT_LINGER } else { LINGER } {
         let mut state = timeline.to_json();
         state["pinned"] = app.live.is_pinned(CHANNEL).into();
@@ -63,6 +66,7 @@ async fn watch_while_wanted(app: &App) -> ApiResult<()> {
         if let Some(rows) = clients.update(&timeline.report) {
             app.live.publish_state(CHANNEL, "clients", &rows);
         }
+
         tokio::select! {
             () = &mut probe => break,
             report = reports.next() => {
@@ -71,9 +75,16 @@ async fn watch_while_wanted(app: &App) -> ApiResult<()> {
                 }
             }
             Some(waits) = measured.recv() => {
-                probe_error = waits.map(|waits| publish_waits(app, &mut timeline, &waits)).err().map(|error| error.to_string());
+                match waits {
+                    Ok(waits) => {
+                        publish_waits(app, &mut timeline, &waits);
+                        probe_error = None;
+                    }
+                    Err(error) => probe_error = Some(error.to_string()),
+                }
             }
         }
+
         if app.live.is_wanted(CHANNEL) {
             wanted_at = Instant::now();
         }
@@ -95,11 +106,13 @@ async fn run_probe(
             sleep(RETRY_INTERVAL).await;
         }
     };
+
     let mut probe = start().await;
     // Discard the first measurements, because those records also wait for connections and a
     // producer id.
     let _ = timeout(2 * WAITS_INTERVAL, probe.run()).await;
     probe.take_waits();
+
     loop {
         let _ = timeout(WAITS_INTERVAL, probe.run()).await;
         if measured.send(Ok(probe.take_waits())).await.is_err() {
@@ -114,6 +127,7 @@ async fn run_probe(
 fn publish_waits(app: &App, timeline: &mut Timeline, partitions: &[(i32, Waits)]) {
     let now = now_ms();
     timeline.add_waits(now, &partitions.iter().map(|(_, waits)| *waits).collect::<Vec<_>>());
+
     let mut brokers: BTreeMap<i32, Waits> = BTreeMap::new();
     for (preferred_leader, waits) in partitions {
         let sum = brokers.entry(*preferred_leader).or_default();
@@ -121,6 +135,7 @@ fn publish_waits(app: &App, timeline: &mut Timeline, partitions: &[(i32, Waits)]
         sum.acknowledged += waits.acknowledged;
         sum.failed += waits.failed;
     }
+
     app.live.publish_change(CHANNEL, "waits", &json!({ "at": now, "brokers": brokers }));
 }
 
@@ -128,6 +143,7 @@ fn publish_waits(app: &App, timeline: &mut Timeline, partitions: &[(i32, Waits)]
 #[derive(Default)]
 struct ClientRates {
     at: i64,
+    /// By client id and library.
     records: BTreeMap<(String, String), u64>,
 }
 
@@ -137,6 +153,7 @@ impl ClientRates {
         if report.at.abs_diff(self.at) < CLIENTS_INTERVAL_MS {
             return None;
         }
+
         let before = std::mem::replace(self, Self { at: report.at, records: BTreeMap::new() });
         let rows = report.clients.iter().map(|client| {
             let key = (client.client_id.clone(), client.library.clone());
@@ -147,6 +164,7 @@ impl ClientRates {
             row["rate"] = added.map(|added| added * 1000 / report.at.abs_diff(before.at)).into();
             row
         });
+
         Some(json!({ "at": report.at, "rows": rows.collect::<Value>() }))
     }
 }

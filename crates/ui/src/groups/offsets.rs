@@ -53,6 +53,7 @@ pub(crate) async fn move_offsets(
     if !params.dry_run {
         check_confirmation(&group, request.confirm.as_deref())?;
     }
+
     let described = app.admin.describe_group_progress([&group]).await?.one()?;
     if !params.dry_run && !described.description.members.is_empty() {
         return Err(ApiError::new(
@@ -60,11 +61,13 @@ pub(crate) async fn move_offsets(
             format!("group {group} has members: stop its consumers first"),
         ));
     }
+
     let committed = described.offsets?;
     let topics: BTreeSet<&str> = match &request.topic {
         Some(topic) => [topic.as_str()].into(),
         None => committed.keys().map(|id| &*id.topic).collect(),
     };
+
     let mut partitions = Vec::new();
     for topic in topics {
         let found = find_topic(&app, topic).await?;
@@ -72,6 +75,7 @@ pub(crate) async fn move_offsets(
             .extend(found.partitions.iter().map(|info| TopicPartition::new(topic, info.partition)));
     }
     partitions.retain(|id| request.partition.is_none_or(|partition| id.partition == partition));
+
     let target = match request.to {
         MoveTarget::Earliest => ResetTarget::Earliest,
         MoveTarget::Latest => ResetTarget::Latest,
@@ -85,10 +89,12 @@ pub(crate) async fn move_offsets(
             "committed offset of group {group} for these partitions"
         )));
     }
+
     if !params.dry_run {
         plan.apply(&app.admin).await?.all()?;
         app.groups.refresh().await;
     }
+
     let rows = plan.changes.iter().map(|OffsetChange { partition: id, old, new, .. }| {
         json!({ "topic": id.topic, "partition": id.partition, "old": old, "new": new })
     });

@@ -30,13 +30,20 @@ pub(crate) async fn poll(app: Arc<App>) {
         if is_requested || is_shown {
             read_first_unread(&app, &mut snapshot).await;
         }
+
         snapshot.largest_lags = largest_lags(&snapshot);
         app.groups.set(snapshot, INTERVAL);
         publish(&app, &app.groups.latest());
+
         // Poll immediately when the first tab opens, instead of at the next interval.
         let first_tab = async {
             let mut was_shown = is_shown;
-            while std::mem::replace(&mut was_shown, app.live.is_wanted(CHANNEL)) || !was_shown {
+            loop {
+                let is_shown = app.live.is_wanted(CHANNEL);
+                if is_shown && !was_shown {
+                    break;
+                }
+                was_shown = is_shown;
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         };
@@ -71,7 +78,9 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     for group in snapshot.groups.values_mut() {
         group.old_since.get_or_insert(group.updated_at);
     }
+
     for (broker, listed) in app.admin.list_groups().timeout(POLL_TIMEOUT).await? {
+        // An error without a code means that the broker has not responded.
         if listed.as_ref().is_err_and(|error| error.code().is_none()) {
             snapshot.silent_brokers.push(broker);
         }
@@ -87,27 +96,31 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
             names.extend(consumers.map(|group| (group.state == GroupState::Empty, group.group_id)));
         }));
     }
+
     // Groups whose pages are open come first, then those with members.
     names.sort_unstable();
     names.sort_by_cached_key(|(_, name)| !app.live.is_wanted(&format!("group:{name}")));
     snapshot.omitted = names.iter().skip(MAX_GROUPS).map(|(_, name)| name.clone()).collect();
     let names: BTreeSet<String> =
         names.into_iter().take(MAX_GROUPS).map(|(_, name)| name).collect();
+
     if outcome.is_ok() || snapshot.groups.len() > MAX_GROUPS {
         snapshot.groups.retain(|name, _| names.contains(name));
     }
     if names.is_empty() {
         return outcome;
     }
+
     let report = app.admin.describe_group_lag(&names).timeout(POLL_TIMEOUT).await?;
     for (name, group) in report.groups {
         match group {
             Err(error) | Ok(GroupLag { offsets_error: Some(error), .. }) => {
-                outcome = outcome.and(Err(error))
+                outcome = outcome.and(Err(error));
             }
             Ok(lag) => {
                 let group = next_state(snapshot.groups.remove(&name), lag);
-                if let Some(error) = report.end_errors.first().filter(|_| group.old_since.is_some())
+                if group.old_since.is_some()
+                    && let Some(error) = report.end_errors.first()
                 {
                     outcome = outcome.and(Err(error.clone()));
                 }
@@ -138,10 +151,12 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
             old_ends.insert(id.clone());
         }
     }
+
     let mut partitions = Vec::from_iter(lag.partitions);
     partitions.sort_by_key(|(_, partition)| {
         (partition.is_topic_unassigned, !partition.is_beyond_end(), Reverse(partition.lag()))
     });
+
     let (history, progress, first_unread, old_since) = old
         .map(|old| (old.history, old.progress, old.first_unread, old.old_since))
         .unwrap_or_default();
@@ -149,18 +164,21 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
         description: lag.description,
         partitions,
         updated_at: now_ms(),
-        old_since: old_since.filter(|_| !old_ends.is_empty()),
+        old_since: if old_ends.is_empty() { None } else { old_since },
         old_ends,
         history,
         progress,
         first_unread,
     };
+
     group.progress.update(
         &group.partitions,
         !group.description.members.is_empty(),
         group.updated_at,
     );
-    if let Some(lag) = group.lag(None).filter(|_| group.old_since.is_none()) {
+    if group.old_since.is_none()
+        && let Some(lag) = group.lag(None)
+    {
         group.history.push(group.updated_at, lag as f64);
     }
     group
@@ -171,6 +189,7 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
         group.knows_first_unread()
             && group.first_unread.as_ref().is_some_and(|unread| unread.timestamp.is_some())
     };
+
     let mut due: Vec<_> = snapshot
         .groups
         .values_mut()
@@ -180,21 +199,23 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
         (group.first_unread.as_ref().map(|unread| unread.read_at), Reverse(group.lag(None)))
     });
     due.truncate(MAX_FETCHES);
-    let Some(Ok(mut consumer)) = (!due.is_empty()).then(|| app.config.consumer(SHORT_POLL_MS))
-    else {
+    if due.is_empty() {
         return;
-    };
+    }
+
+    let Ok(mut consumer) = app.config.consumer(SHORT_POLL_MS) else { return };
+
     let deadline = Instant::now() + POLL_TIMEOUT;
     for group in due {
         let Some((id, slowest)) = group.slowest().cloned() else { continue };
-        let Some((first, end)) = slowest.next_offset().zip(slowest.end) else { continue };
+        let (Some(first), Some(end)) = (slowest.next_offset(), slowest.end) else { continue };
+
         let read = timeout_at(deadline, first_record(&mut consumer, &id, first..end)).await;
-        let timestamp = read
-            .ok()
-            .and_then(Result::ok)
-            .flatten()
-            .map(|record| record.timestamp)
-            .filter(|at| *at >= 0);
+        let timestamp = match read {
+            Ok(Ok(Some(record))) if record.timestamp >= 0 => Some(record.timestamp),
+            _ => None,
+        };
+
         group.first_unread =
             Some(FirstUnread { position: (id, first), timestamp, read_at: group.updated_at });
         if Instant::now() >= deadline {

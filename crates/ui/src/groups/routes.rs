@@ -38,6 +38,7 @@ pub(crate) async fn get(
              them within 10 s"
         )));
     }
+
     let is_incomplete = snapshot
         .groups
         .get(&name)
@@ -46,11 +47,8 @@ pub(crate) async fn get(
     if is_incomplete && !app.live.is_wanted(CHANNEL) {
         snapshot = app.groups.refresh().await;
     }
-    Ok(Json(
-        snapshot
-            .groups
-            .get(&name)
-            .ok_or_else(|| ApiError::not_found(&format!("group {name}")))?
-            .detail(&paging),
-    ))
+
+    let group =
+        snapshot.groups.get(&name).ok_or_else(|| ApiError::not_found(&format!("group {name}")))?;
+    Ok(Json(group.detail(&paging)))
 }

@@ -1,4 +1,5 @@
-//! [`Access`]: the checks that each request passes, and the headers that each response gets (behaviours ui_26 to ui_30).
+//! [`Access`]: the checks that each request passes, and the headers that each response gets
+//! (behaviours ui_26 to ui_30).
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -45,11 +46,11 @@ impl Access {
         let is_plain = |text: &str| {
             text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte))
         };
-        if !config
+        let is_plain_path = config
             .base_path
             .split('/')
-            .all(|segment| is_plain(segment) && !segment.starts_with('.'))
-        {
+            .all(|segment| is_plain(segment) && !segment.starts_with('.'));
+        if !is_plain_path {
             return Err(
                 "invalid --base-path: use a path such as /kafka, with the characters a-z A-Z 0-9 \
                  - _ . ~",
@@ -58,8 +59,10 @@ impl Access {
         if !config.token.as_deref().is_none_or(is_plain) {
             return Err("invalid MILENA_UI_TOKEN: use the characters a-z A-Z 0-9 - _ . ~");
         }
+
         let segments = config.base_path.split('/').filter(|segment| !segment.is_empty());
         config.base_path = segments.flat_map(|segment| ["/", segment]).collect();
+
         if config.needs_token || !address.ip().is_loopback() {
             config.token.get_or_insert_with(|| format!("{:032x}", rand::random::<u128>()));
         }
@@ -105,18 +108,19 @@ impl Access {
     /// Returns the cookie to set, if the request has the token in its link.
     fn check(&self, request: &Request) -> ApiResult<Option<String>> {
         let refuse = |status, message| Err(ApiError::new(status, message));
+
         let host = header(request, "host").unwrap_or_default();
         let target = request.uri().authority().map_or(host, |authority| authority.as_str());
-        if request.headers().get_all("host").iter().count() != 1
-            || !self.is_own_host(host)
-            || !self.is_own_host(target)
-        {
+        let has_one_host = request.headers().get_all("host").iter().count() == 1;
+        if !has_one_host || !self.is_own_host(host) || !self.is_own_host(target) {
             return refuse(
                 StatusCode::MISDIRECTED_REQUEST,
                 "unknown host name: allow it with --public-host",
             );
         }
+
         let cookie = self.check_token(request)?;
+
         let path = request.uri().path();
         let is_read = [Method::GET, Method::HEAD].contains(request.method());
         // Other sites can link to a page. They cannot start a search: its duration would reveal its
@@ -127,12 +131,14 @@ impl Access {
         if is_read {
             return Ok(cookie);
         }
+
         if !self.allows_writes() && path != "/api/incident" {
             return refuse(
                 StatusCode::FORBIDDEN,
                 "the cluster is read-only: start with --allow-writes",
             );
         }
+
         let media_type = header(request, "content-type").and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
             return refuse(
@@ -148,6 +154,7 @@ impl Access {
         let own = self.address.ip();
         // DNS rebinding needs a name, so a server on all addresses can accept any address.
         let is_own_address = |ip: IpAddr| ip.is_loopback() || ip == own || own.is_unspecified();
+
         name.eq_ignore_ascii_case("localhost")
             || name.trim_matches(['[', ']']).parse().is_ok_and(is_own_address)
             || self
@@ -164,8 +171,10 @@ impl Access {
                 .split_once("://")
                 .is_some_and(|(_, name)| own.any(|own| own.eq_ignore_ascii_case(name)))
         };
-        !matches!(header(request, "sec-fetch-site"), None | Some("same-origin" | "none"))
-            || !header(request, "origin").is_none_or(is_own)
+
+        let is_marked_foreign =
+            !matches!(header(request, "sec-fetch-site"), None | Some("same-origin" | "none"));
+        is_marked_foreign || header(request, "origin").is_some_and(|origin| !is_own(origin))
     }
 
     fn check_token(&self, request: &Request) -> ApiResult<Option<String>> {
@@ -177,6 +186,7 @@ impl Access {
                 .filter_map(|item| item.trim().strip_prefix(prefix));
             values.any(|value| value.as_bytes().ct_eq(token.as_bytes()).into())
         };
+
         // Put the port into the cookie's name, because browsers send the cookies of a host to all
         // its ports.
         let cookie = format!("milena_ui_{}=", self.address.port());
@@ -203,9 +213,10 @@ fn header<'a>(request: &'a Request, name: &str) -> Option<&'a str> {
 }
 
 fn without_port(host: &str) -> &str {
-    host.rsplit_once(':')
-        .filter(|(_, port)| port.parse::<u16>().is_ok())
-        .map_or(host, |(name, _)| name)
+    match host.rsplit_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    }
 }
 
 /// The layer around all routes.
@@ -225,6 +236,7 @@ async fn respond(access: &Access, mut request: Request, next: Next) -> ApiResult
     if let Some(uri) = access.without_base_path(request.uri()) {
         *request.uri_mut() = uri;
     }
+
     let wants_page = header(&request, "accept").is_some_and(|types| types.starts_with("text/html"));
     let cookie = match access.check(&request) {
         Err(error) if wants_page && error.status == StatusCode::UNAUTHORIZED => {
@@ -232,6 +244,7 @@ async fn respond(access: &Access, mut request: Request, next: Next) -> ApiResult
         }
         checked => checked?,
     };
+
     let mut response =
         tokio::time::timeout(RESPONSE_TIMEOUT, next.run(request)).await.map_err(|_| {
             ApiError::new(
@@ -239,6 +252,7 @@ async fn respond(access: &Access, mut request: Request, next: Next) -> ApiResult
                 format!("no result after {RESPONSE_TIMEOUT:?}: a change may still happen"),
             )
         })?;
+
     let status = response.status();
     // The errors of axum's extractors are plain text, so convert them to JSON.
     if status.is_client_error()
@@ -253,6 +267,7 @@ async fn respond(access: &Access, mut request: Request, next: Next) -> ApiResult
         };
         return Err(ApiError::new(status, message));
     }
+
     if let Some(Ok(cookie)) = cookie.map(HeaderValue::try_from) {
         response.headers_mut().insert("set-cookie", cookie);
     }

@@ -32,28 +32,42 @@ pub(crate) async fn serve_asset(
 
 fn find(base_path: &str, path: &str) -> Option<Response> {
     let path = path.strip_prefix('/')?;
-    let Some(name) = path.strip_prefix("assets/") else {
-        let index = read("index.html").filter(|_| {
-            path.is_empty() || path.split('/').next().is_some_and(|page| PAGES.contains(&page))
-        })?;
-        // A relative base also works behind a proxy whose prefix is unknown here.
-        let root = if base_path.is_empty() {
-            format!(".{}", "/..".repeat(path.matches('/').count()))
-        } else {
-            base_path.to_owned()
-        };
-        let base = format!(r#"<base href="{root}/">"#);
-        return Some(
-            Html(String::from_utf8_lossy(&index).replace(r#"<base href="/">"#, &base))
-                .into_response(),
-        );
+    match path.strip_prefix("assets/") {
+        Some(name) => find_asset(name),
+        None => find_page(base_path, path),
+    }
+}
+
+/// All pages are the same file, whose script reads the path.
+fn find_page(base_path: &str, path: &str) -> Option<Response> {
+    let is_page =
+        path.is_empty() || path.split('/').next().is_some_and(|page| PAGES.contains(&page));
+    if !is_page {
+        return None;
+    }
+    let index = read("index.html")?;
+
+    // A relative base also works behind a proxy whose prefix is unknown here.
+    let root = if base_path.is_empty() {
+        format!(".{}", "/..".repeat(path.matches('/').count()))
+    } else {
+        base_path.to_owned()
     };
+    let base = format!(r#"<base href="{root}/">"#);
+    Some(Html(String::from_utf8_lossy(&index).replace(r#"<base href="/">"#, &base)).into_response())
+}
+
+fn find_asset(name: &str) -> Option<Response> {
+    // A debug build reads from the disk, so the name must not lead out of the folder.
     let (stem, extension) = name.split_once('.')?;
     let is_plain = |part: &str| {
         !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
     };
+    if !stem.split('/').all(is_plain) {
+        return None;
+    }
+
     let content_type = match extension {
-        _ if !stem.split('/').all(is_plain) => return None,
         "js" => "text/javascript; charset=utf-8",
         "css" => "text/css; charset=utf-8",
         "svg" => "image/svg+xml",

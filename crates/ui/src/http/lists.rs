@@ -69,6 +69,7 @@ where
             let _ = BodySender(sender).send_line(error.to_json()).await;
         }
     });
+
     // Without the second header, nginx holds the lines back.
     let headers = [("content-type", content_type), ("x-accel-buffering", "no")];
     (headers, Body::from_stream(StreamedBody { parts, task: task.abort_handle() })).into_response()

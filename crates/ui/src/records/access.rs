@@ -42,8 +42,8 @@ impl Selection {
     /// Whether the search needs a schema of the last record that the registry has not returned.
     /// Such a record is never passed over.
     pub(super) fn is_blocked(&self, decoder: &RecordDecoder) -> bool {
-        decoder.key.outage().is_some() && self.search.reads_key()
-            || decoder.value.outage().is_some() && self.search.reads_value()
+        (decoder.key.outage().is_some() && self.search.reads_key())
+            || (decoder.value.outage().is_some() && self.search.reads_value())
     }
 
     /// Returns the row of the last record of the decoder, if it matches.
@@ -58,20 +58,30 @@ impl Selection {
     }
 }
 
-/// Returns the partitions whose leaders answer, and the others. One silent broker must not hide a
-/// topic, or keep a reader waiting.
+/// Partitions by whether their leaders answer.
+#[derive(Default)]
+pub(super) struct Availability {
+    pub(super) available: Vec<TopicPartition>,
+    pub(super) unavailable: Vec<TopicPartition>,
+}
+
+/// Finds the partitions whose leaders answer. One silent broker must not hide a topic, or keep a
+/// reader waiting.
 pub(super) async fn split_by_availability(
     app: &App,
     partitions: &[PartitionInfo],
-) -> ApiResult<[Vec<TopicPartition>; 2]> {
+) -> ApiResult<Availability> {
     let _waiting =
         app.records.waiting_readers.try_acquire().map_err(|_| ApiError::busy("reads"))?;
+
+    // Ask each leader about one of its partitions.
     let samples: BTreeMap<i32, TopicPartition> =
         partitions.iter().filter_map(|info| Some((info.leader?, id_of(info)))).collect();
     let timeout =
         if app.groups.latest().silent_brokers.is_empty() { POLL_TIMEOUT } else { SILENT_TIMEOUT };
     let specs: Vec<_> = samples.values().map(|id| (id.clone(), OffsetSpec::Latest)).collect();
     let responses = app.admin.list_offsets(specs).timeout(timeout).await?;
+
     let mut answering = Vec::new();
     for (leader, (_, response)) in samples.into_keys().zip(responses) {
         match response {
@@ -80,13 +90,16 @@ pub(super) async fn split_by_availability(
             Err(error) => return Err(error.into()),
         }
     }
-    Ok([true, false].map(|responses| {
-        partitions
-            .iter()
-            .filter(|info| answering.contains(&info.leader) == responses)
-            .map(id_of)
-            .collect()
-    }))
+
+    let mut split = Availability::default();
+    for info in partitions {
+        if answering.contains(&info.leader) {
+            split.available.push(id_of(info));
+        } else {
+            split.unavailable.push(id_of(info));
+        }
+    }
+    Ok(split)
 }
 
 fn id_of(info: &PartitionInfo) -> TopicPartition {
@@ -115,6 +128,7 @@ pub(super) async fn offsets_of_place(
     if starts.is_empty() {
         return Ok(BTreeMap::new());
     }
+
     let found = consumer.offsets_for(starts).await?;
     Ok(found.into_iter().map(|(partition, offset)| (partition.partition, offset)).collect())
 }

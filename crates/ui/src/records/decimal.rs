@@ -20,6 +20,7 @@ impl<'a> Decimal<'a> {
         if all().next().is_none() || !all().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
+
         let zeros = all().take_while(|byte| *byte == b'0').count();
         let exponent = i64::from(exponent.parse::<i32>().ok()?) + whole.len() as i64 - zeros as i64;
         let digits = mantissa.trim_matches(['0', '.']);

@@ -76,6 +76,8 @@ impl RecordDecoder {
             decoded.json.clear();
             decoded.outcome = match &self.decoder {
                 _ if !has_schema_id(record, part) => DecodeOutcome::Plain,
+
+                // JSON after the five bytes of the schema id can be shown without a registry.
                 None if matches!(bytes_of(record, part).get(5), Some(b'{' | b'[' | b'"')) => {
                     DecodeOutcome::Plain
                 }
@@ -129,8 +131,8 @@ impl RecordDecoder {
 }
 
 fn bytes_of(record: &ConsumerRecord, part: Part) -> &[u8] {
-    if part == Part::Key { record.key.as_deref() } else { record.value.as_deref() }
-        .unwrap_or_default()
+    let bytes = if part == Part::Key { &record.key } else { &record.value };
+    bytes.as_deref().unwrap_or_default()
 }
 
 /// Whether the bytes start with a schema id. The id 0 does not count: no registry assigns it, but
@@ -141,6 +143,7 @@ fn has_schema_id(record: &ConsumerRecord, part: Part) -> bool {
     } else {
         (&record.value, "__value_schema_id")
     };
+
     bytes.as_deref().is_some_and(|bytes| {
         matches!(bytes, [0, a, b, c, d, ..] if [*a, *b, *c, *d] != [0; 4])
             || record.headers.iter().any(|header| header.key.as_bytes() == name.as_bytes())

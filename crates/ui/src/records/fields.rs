@@ -33,6 +33,7 @@ impl<'a> Content<'a> {
                 found(json);
             });
         }
+
         if !is_in_key {
             let path = FieldPath { text: path.text.trim_start_matches('.'), ..path };
             visit_json(self.value.unwrap_or_default(), path, found);
@@ -52,7 +53,7 @@ impl FieldPath<'_> {
     /// Returns the rest of the path, if the path starts with `name`.
     fn after(self, name: &str) -> Option<Self> {
         let (first, rest) = self.text.split_at_checked(name.len())?;
-        let is_same = first == name || self.ignores_case && first.eq_ignore_ascii_case(name);
+        let is_same = first == name || (self.ignores_case && first.eq_ignore_ascii_case(name));
         let text = if rest.is_empty() { rest } else { rest.strip_prefix('.')? };
         is_same.then_some(Self { text, ..self })
     }

@@ -48,6 +48,7 @@ pub(super) async fn follow(
 ) -> ApiResult<()> {
     let mut consumer = app.config.isolated_consumer(LONG_POLL_MS, selection.is_committed_only)?;
     let all = selection.partitions.iter().chain(&selection.unavailable);
+
     // The first line promises all later records, so the offsets must be known before it.
     let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
     let start_of = |partition| match (place.start_of(partition), ends.get(&partition)) {
@@ -58,11 +59,13 @@ pub(super) async fn follow(
     };
     let mut positions: Positions = all.map(|id| (id.clone(), start_of(id.partition))).collect();
     read_from(&mut consumer, positions.clone())?;
+
     let mut progress =
         FollowProgress { next: format_place(app, &positions), ..FollowProgress::default() };
     let mut decoder = RecordDecoder::new(app);
     loop {
         out.send_line(json!({ "progress": progress })).await?;
+
         let ends_at = Instant::now() + INTERVAL;
         let read_before = progress.read;
         let mut rows = 0;
@@ -72,6 +75,7 @@ pub(super) async fn follow(
             let records =
                 polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
             let partition = TopicPartition::new(Arc::clone(&selection.topic), records.partition);
+
             for record in &records {
                 let record = record?;
                 if rows == MAX_ROWS || bytes >= MAX_BYTES {
@@ -83,6 +87,7 @@ pub(super) async fn follow(
                     read_from(&mut consumer, positions.clone())?;
                     break 'interval;
                 }
+
                 loop {
                     decoder.decode(&record).await;
                     progress.registry_error = decoder.outage().map(str::to_owned);
@@ -93,6 +98,7 @@ pub(super) async fn follow(
                     out.send_line(json!({ "progress": progress })).await?;
                     sleep(INTERVAL).await;
                 }
+
                 progress.read += 1;
                 progress.undecoded += usize::from(decoder.is_undecoded());
                 bytes += size_of_record(&record);
@@ -101,13 +107,16 @@ pub(super) async fn follow(
                     out.send(line.into()).await?;
                 }
             }
+
             positions.insert(partition, StartAt::Offset(records.next_offset));
             tokio::task::yield_now().await;
         }
+
         progress.found += rows;
         if selection.is_whole_topic && add_new_partitions(app, &selection.topic, &mut positions) {
             read_from(&mut consumer, positions.clone())?;
         }
+
         // Long positions are stored in a bounded cache. Saving one for each line would evict those
         // that are still needed.
         progress.next = if positions.len() <= MAX_PROGRESS_PARTITIONS {
@@ -146,6 +155,7 @@ async fn skip_to_newest(app: &App, positions: &mut Positions, count: i64) -> boo
         .map(|(id, _)| id.clone())
         .collect();
     let ends = known_offsets(&app.admin, &known, OffsetSpec::Latest).await;
+
     let mut unread = Vec::new();
     for (id, start) in positions {
         if let (StartAt::Offset(offset), Some(&end)) = (start, ends.get(id))
@@ -154,6 +164,7 @@ async fn skip_to_newest(app: &App, positions: &mut Positions, count: i64) -> boo
             unread.push((offset, end));
         }
     }
+
     let share = (count / unread.len().max(1) as i64).max(1);
     let mut has_skipped = false;
     for (offset, end) in unread {

@@ -11,7 +11,7 @@ use milena::consumer::StartAt;
 use serde_json::{Value, json};
 
 use super::access::{SHORT_POLL_MS, offsets_at, split_by_availability};
-use crate::app::record_access::{HistogramParams, KeptHistogram};
+use crate::app::record_access::{HistogramKey, HistogramParams, KeptHistogram};
 use crate::app::{App, AppState, POLL_TIMEOUT, now_ms};
 use crate::http::{ApiError, ApiResult};
 use crate::topics::find_topic;
@@ -33,8 +33,15 @@ pub(crate) async fn histogram(
             "the histogram of more than {MAX_PARTITIONS} partitions is expensive: add force=true"
         )));
     }
-    let [partitions, _] = split_by_availability(&app, &topic.partitions).await?;
-    let key = (Arc::clone(&topic.name), topic.id, partitions.len(), params);
+
+    let partitions = split_by_availability(&app, &topic.partitions).await?.available;
+    let key = HistogramKey {
+        topic: Arc::clone(&topic.name),
+        topic_id: topic.id,
+        available_partitions: partitions.len(),
+        params,
+    };
+
     // The lock allows only one such request in flight, because many lookups by timestamp can stall
     // a broker.
     let mut cache = app.records.histograms.lock().await;
@@ -42,9 +49,11 @@ pub(crate) async fn histogram(
     if let Some(kept) = cache.iter().find(|kept| kept.key == key) {
         return Ok(Json(kept.json.clone()));
     }
+
     let Some(json) = measure(&app, &partitions, params).await? else {
         return Ok(Json(json!({ "counts": [] })));
     };
+
     if cache.len() == MAX_KEPT {
         cache.pop_front();
     }
@@ -63,19 +72,25 @@ async fn measure(
     else {
         return Ok(None);
     };
+
     // Brokers before Kafka 3.0 cannot look up the largest timestamp.
     let last = timestamps(app, partitions, OffsetSpec::MaxTimestamp)
         .await
         .unwrap_or_default()
         .into_iter()
         .max();
+
     let from = params.from.unwrap_or(first).max(0);
     let to = params.to.or(last).unwrap_or_else(now_ms).max(from);
     let buckets = params.buckets.unwrap_or(MAX_BUCKETS).clamp(1, MAX_BUCKETS);
     let step = ((to - from) / buckets).saturating_add(1);
+
     // Unlike the admin client, a consumer does not ask for the leaders again with each request.
     let consumer = app.config.consumer(SHORT_POLL_MS)?;
     let ends = offsets_at(&consumer, partitions, StartAt::End).await?;
+
+    // For each edge of a bucket, sum the first offsets at or after its time. The difference between
+    // two sums is the count of the bucket between them.
     let mut sums = Vec::new();
     for edge in 0..=buckets {
         let at = from.saturating_add(step.saturating_mul(edge));
@@ -87,6 +102,7 @@ async fn measure(
         }
         sums.push(offsets.into_values().map(i128::from).sum::<i128>());
     }
+
     let counts: Vec<i64> =
         sums.windows(2).map(|pair| (pair[1] - pair[0]).clamp(0, i64::MAX.into()) as i64).collect();
     Ok(Some(json!({ "from": from, "step_ms": step, "counts": counts })))

@@ -37,11 +37,13 @@ pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limi
         put_bytes(&mut object, "value", header.value.as_deref(), limit);
         headers.push(object);
     }
+
+    let is_create_time = record.timestamp_type == TimestampType::CreateTime;
     let mut object = json!({
         "topic": record.topic,
         "partition": record.partition,
         "offset": record.offset,
-        "tstype": if record.timestamp_type == TimestampType::CreateTime { "create" } else { "logappend" },
+        "tstype": if is_create_time { "create" } else { "logappend" },
         "ts": record.timestamp,
         "headers": headers,
         "payload_len": record.value.as_deref().map(<[u8]>::len),
@@ -49,6 +51,7 @@ pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limi
     if header_bytes > limit {
         object["cut"] = true.into();
     }
+
     put_bytes(&mut object, "key", record.key.as_deref(), limit);
     put_bytes(&mut object, "payload", record.value.as_deref(), limit);
     put_decoded(&mut object, "key_schema", &decoder.key, limit);
@@ -80,6 +83,7 @@ fn cell(record: &ConsumerRecord, decoder: &RecordDecoder, column: &str) -> Optio
             String::from_utf8_lossy(&value[..value.len().min(CELL_BYTES)])
         ));
     }
+
     let mut first: Option<&str> = None;
     decoder.content(record).visit_fields(
         FieldPath { text: column, ignores_case: false },
@@ -102,7 +106,12 @@ fn put_decoded(object: &mut Value, name: &str, part: &DecodedPart, limit: usize)
                 object["cut"] = true.into();
             }
             let json = &text[..text.floor_char_boundary(limit)];
-            json!({ "id": schema.id, "format": schema.format, "message": schema.message.as_deref(), "json": json })
+            json!({
+                "id": schema.id,
+                "format": schema.format,
+                "message": schema.message.as_deref(),
+                "json": json,
+            })
         }
     };
 }
@@ -115,6 +124,7 @@ fn put_bytes(object: &mut Value, name: &str, bytes: Option<&[u8]>, limit: usize)
     if bytes.len() > limit {
         object["cut"] = true.into();
     }
+
     if let Ok(text) = str::from_utf8(bytes) {
         object[name] = text[..text.floor_char_boundary(limit)].into();
     } else {

@@ -1,4 +1,5 @@
-//! [`Merge`]: decides which offsets to read next, and merges the rows of all partitions by time. It does no I/O.
+//! [`Merge`]: decides which offsets to read next, and merges the rows of all partitions by time. It
+//! does no I/O.
 //!
 //! Kafka reads only forward, so a scan reads blocks, each before the last one. Blocks start with
 //! one record and grow. So large values cost little, and gaps of compaction take few fetches. Rows
@@ -44,6 +45,7 @@ impl Block {
         if self.direction == ReadDirection::Forward || self.edge_timestamp.is_none() {
             self.edge_timestamp = Some(timestamp);
         }
+
         self.rows.extend(line.map(|line| FoundRow { offset, timestamp, line }));
         if self.direction == ReadDirection::Forward && self.rows.len() == self.limit {
             self.offsets.end = offset + 1;
@@ -91,6 +93,7 @@ impl Merge {
             due: BTreeSet::new(),
             held_bytes: 0,
         };
+
         for (id, unread) in unread {
             merge.insert(
                 id,
@@ -111,27 +114,27 @@ impl Merge {
         let share = ROUND_BYTES / self.due.len().clamp(1, MAX_BLOCKS);
         let blocks = self.due.iter().take(MAX_BLOCKS).map(|(_, id)| {
             let PartitionScan { unread, last_length, last_bytes, .. } = &self.partitions[id];
+
+            // Estimate from the last block how many offsets fit into this partition's share.
             let fitting = last_length.saturating_mul(share as i64) / (*last_bytes).max(1) as i64;
             let length =
                 fitting.min(last_length.saturating_mul(GROWTH)).clamp(1, unread.end - unread.start);
+
             let offsets = match self.direction {
                 ReadDirection::Backward => unread.end - length..unread.end,
                 ReadDirection::Forward => unread.start..unread.start + length,
             };
-            let direction = self.direction;
-            let limit = self.limit;
-            (
-                *id,
-                Block {
-                    offsets,
-                    direction,
-                    limit,
-                    rows: VecDeque::new(),
-                    records: 0,
-                    bytes: 0,
-                    edge_timestamp: None,
-                },
-            )
+
+            let block = Block {
+                offsets,
+                direction: self.direction,
+                limit: self.limit,
+                rows: VecDeque::new(),
+                records: 0,
+                bytes: 0,
+                edge_timestamp: None,
+            };
+            (*id, block)
         });
         blocks.collect()
     }
@@ -142,15 +145,20 @@ impl Merge {
         let Some(mut scan) = self.partitions.remove(&id) else { return };
         self.due.remove(&(self.rank(scan.edge_timestamp), id));
         self.held_bytes += block.rows.iter().map(|row| row.line.len()).sum::<usize>();
+
         scan.edge_timestamp = block.edge_timestamp.or(scan.edge_timestamp);
         scan.last_length = block.offsets.end - block.offsets.start;
         scan.last_bytes = block.bytes;
+
         match self.direction {
             ReadDirection::Backward => {
                 scan.unread.end = block.offsets.start;
                 scan.rows = block.rows.into_iter().rev().collect();
             }
-            ReadDirection::Forward => (scan.unread.start, scan.rows) = (next_offset, block.rows),
+            ReadDirection::Forward => {
+                scan.unread.start = next_offset;
+                scan.rows = block.rows;
+            }
         }
         self.insert(id, scan);
     }
@@ -170,10 +178,12 @@ impl Merge {
         if self.is_full() {
             return None;
         }
+
         let (_, id) = self.ready.pop_first()?;
         let mut scan = self.partitions.remove(&id)?;
         let row = scan.rows.pop_front()?;
         self.insert(id, scan);
+
         self.limit -= 1;
         self.held_bytes -= row.line.len();
         Some(row)
@@ -201,9 +211,8 @@ impl Merge {
 
     /// Returns the number of offsets behind the [`place`](Self::place).
     pub(super) fn remaining(&self) -> i64 {
-        let lengths = self.place().zip(self.partitions.values()).map(|((_, at), scan)| match self
-            .direction
-        {
+        let scans = self.place().zip(self.partitions.values());
+        let lengths = scans.map(|((_, at), scan)| match self.direction {
             ReadDirection::Backward => at - scan.unread.start,
             ReadDirection::Forward => scan.unread.end - at,
         });

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 
 use super::access::{
-    MAX_PROGRESS_PARTITIONS, SHORT_POLL_MS, Selection, offsets_at, offsets_of_place, read_from,
-    size_of_record, split_by_availability,
+    Availability, MAX_PROGRESS_PARTITIONS, SHORT_POLL_MS, Selection, offsets_at, offsets_of_place,
+    read_from, size_of_record, split_by_availability,
 };
 use super::decoding::RecordDecoder;
 use super::follow::follow;
@@ -65,22 +65,24 @@ pub(crate) async fn list(
     if app.cluster.latest().outage.is_some() {
         return Err(ApiError::unavailable("no broker answers"));
     }
+
     let chosen = match params.partition {
         Some(id) => std::slice::from_ref(topic.partition(id).ok_or_else(|| {
             ApiError::not_found(&format!("partition {id} in topic {}", topic.name))
         })?),
         None => &topic.partitions[..],
     };
-    let [partitions, unavailable] = split_by_availability(&app, chosen).await?;
+    let Availability { available, unavailable } = split_by_availability(&app, chosen).await?;
     let selection = Selection {
         topic: Arc::clone(&topic.name),
-        partitions,
+        partitions: available,
         unavailable,
         is_whole_topic: params.partition.is_none(),
         is_committed_only: params.committed,
         search,
         columns: params.cols,
     };
+
     if params.from == "follow" {
         let (_, place) = app.records.places.parse(&params.resume)?;
         let permit = app.records.admit_follower()?;
@@ -89,6 +91,7 @@ pub(crate) async fn list(
             follow(&app, &selection, &place, &out).await
         }));
     }
+
     let (direction, place) = app.records.places.parse(&params.from)?;
     let limit = params.limit.unwrap_or(DEFAULT_ROWS).clamp(1, MAX_ROWS);
     let permit = app.records.admit_reader().await?;
@@ -147,20 +150,21 @@ impl Scan {
             Place::Common(StartAt::End) => ends.clone(),
             _ => offsets_of_place(&consumer, &selection.partitions, &place).await?,
         };
+
         let unread = offsets.iter().filter_map(|(id, offset)| {
             let start = *starts.get(id)?;
             let end = *ends.get(id)?;
             let offset = (*offset).max(start).min(end);
-            Some((
-                *id,
-                if direction == ReadDirection::Backward { start..offset } else { offset..end },
-            ))
+            let unread =
+                if direction == ReadDirection::Backward { start..offset } else { offset..end };
+            Some((*id, unread))
         });
         let totals = ScanTotals {
             offsets: sum_offsets(unread.clone().map(|(_, range)| range.end - range.start)),
             ..ScanTotals::default()
         };
         let merge = Merge::new(direction, limit, unread);
+
         let postponed = selection
             .unavailable
             .iter()
@@ -183,6 +187,7 @@ impl Scan {
     async fn run(mut self, out: &BodySender) -> ApiResult<()> {
         let start = self.place();
         out.send_line(json!({ "progress": self.progress() })).await?;
+
         let mut reported_at = Instant::now();
         let reason = loop {
             if let Some(reason) = self.stop_reason(ROUND_BYTES) {
@@ -195,10 +200,12 @@ impl Scan {
                 reported_at = Instant::now();
             }
         };
+
         // The other rows may be out of order. A list of large values leaves them to its next page.
         if reason != "bytes" || self.totals.found == 0 || !self.selection.search.is_empty() {
             self.send_rows(out, Merge::pop_any).await?;
         }
+
         let mut end = self.progress();
         end["reason"] = reason.into();
         end["first_silent"] =
@@ -213,14 +220,13 @@ impl Scan {
     fn stop_reason(&self, planned_bytes: usize) -> Option<&'static str> {
         let byte_budget =
             if self.selection.search.is_empty() { BROWSE_BYTES } else { SEARCH_BYTES };
+        let is_too_large = self.totals.bytes + planned_bytes >= byte_budget
+            || self.merge.held_bytes() >= MAX_HELD_BYTES;
+
         let reasons = [
             ("end", self.merge.is_at_end()),
             ("limit", self.merge.is_full()),
-            (
-                "bytes",
-                self.totals.bytes + planned_bytes >= byte_budget
-                    || self.merge.held_bytes() >= MAX_HELD_BYTES,
-            ),
+            ("bytes", is_too_large),
             ("registry", self.totals.is_blocked),
             ("silent", !self.totals.silent.is_empty()),
             ("time", self.started_at.elapsed() >= TIME_BUDGET),
@@ -249,6 +255,7 @@ impl Scan {
             &mut self.consumer,
             blocks.iter().map(|(id, block)| (partition(*id), StartAt::Offset(block.offsets.start))),
         )?;
+
         while !blocks.is_empty() && self.stop_reason(0).is_none() {
             let polled_at = Instant::now();
             let Ok(polled) = timeout_at(self.started_at + TIME_BUDGET, self.consumer.poll()).await
@@ -258,6 +265,7 @@ impl Scan {
                 }
                 break;
             };
+
             let records =
                 polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
             let Some(mut block) = blocks.remove(&records.partition) else { continue };
@@ -269,6 +277,7 @@ impl Scan {
                 self.totals.records += block.records;
                 self.merge.complete(records.partition, block, next_offset);
             }
+
             // A poll is ready at once while records are buffered. Stop must not wait for all of
             // them (behaviour ui_05).
             tokio::task::yield_now().await;
@@ -292,6 +301,7 @@ impl Scan {
             if self.started_at.elapsed() >= TIME_BUDGET {
                 return Ok(record.offset);
             }
+
             self.decoder.decode(&record).await;
             if let Some(error) = self.decoder.outage() {
                 self.totals.registry_error.get_or_insert_with(|| error.to_owned());
@@ -300,6 +310,7 @@ impl Scan {
                     return Ok(record.offset);
                 }
             }
+
             self.totals.undecoded += usize::from(self.decoder.is_undecoded());
             let bytes = size_of_record(&record);
             self.totals.bytes += bytes;
@@ -317,6 +328,19 @@ impl Scan {
     }
 
     fn progress(&self) -> Value {
+        let reached = if self.merge.is_at_end() {
+            self.totals.furthest
+        } else {
+            self.merge.reached_timestamp()
+        };
+        let unavailable = &self.selection.unavailable;
+        let first_unavailable: Value =
+            unavailable.iter().take(MAX_NAMED_PARTITIONS).map(|id| id.partition).collect();
+
+        // Long positions are stored in a bounded cache. Saving one for each line would evict those
+        // that are still needed.
+        let has_next = self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS;
+
         json!({
             "read": self.totals.records,
             "total": self.totals.offsets,
@@ -325,13 +349,11 @@ impl Scan {
             "found": self.totals.found,
             "undecoded": self.totals.undecoded,
             "registry_error": self.totals.registry_error,
-            "reached": if self.merge.is_at_end() { self.totals.furthest } else { self.merge.reached_timestamp() },
+            "reached": reached,
             "elapsed_ms": millis(self.started_at.elapsed()),
-            "first_unavailable": self.selection.unavailable.iter().take(MAX_NAMED_PARTITIONS).map(|id| id.partition).collect::<Value>(),
-            "unavailable": self.selection.unavailable.len(),
-            // Long positions are stored in a bounded cache. Saving one for each line would evict
-            // those that are still needed.
-            "next": if self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS { self.place() } else { None },
+            "first_unavailable": first_unavailable,
+            "unavailable": unavailable.len(),
+            "next": if has_next { self.place() } else { None },
         })
     }
 }

@@ -1,4 +1,5 @@
-//! [`Search`]: terms such as `us mag>=4.5 place:"Mill Creek" header.trace-id:7f3 -test`. It runs no code of the user.
+//! [`Search`]: terms such as `us mag>=4.5 place:"Mill Creek" header.trace-id:7f3 -test`. It runs no
+//! code of the user.
 
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 
@@ -57,6 +58,7 @@ impl Search {
             terms.push(term);
             rest = after.trim_start();
         }
+
         // JSON is parsed only for records that pass the other terms.
         terms.sort_by_key(|term| matches!(term.subject, Subject::Field(_)));
         Ok(Self(terms))
@@ -84,8 +86,11 @@ impl Search {
 impl Term {
     /// Returns the first term, and the text after it.
     fn parse(input: &str, ignores_case: bool) -> Result<(Self, &str), String> {
-        let (is_negated, input) =
-            input.strip_prefix('-').map_or((false, input), |rest| (true, rest));
+        let (is_negated, input) = match input.strip_prefix('-') {
+            Some(rest) => (true, rest),
+            None => (false, input),
+        };
+
         let name_length = input
             .find(|c: char| !c.is_alphanumeric() && !"_-.@$".contains(c))
             .unwrap_or(input.len());
@@ -93,56 +98,39 @@ impl Term {
         // 10:42 and https://example.com are words.
         let is_name =
             name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
+
         // Pasted JSON, such as `"status": "paid",`.
         let member = input
             .strip_prefix('"')
             .and_then(|rest| rest.split_once("\":"))
             .filter(|(name, _)| !name.contains(['"', '\\']));
-        let (subject, orders, operand) =
-            match OPERATORS.iter().find(|(sign, _)| is_name && after_name.starts_with(sign)) {
-                Some((sign, orders)) => (Subject::named(name), *orders, &after_name[sign.len()..]),
-                None => match member {
-                    Some((_, value)) if value.starts_with(['{', '[']) => {
-                        (Subject::Anywhere, &[][..], input)
-                    }
-                    Some((name, value)) => {
-                        (Subject::Field(format!(".{name}")), &[Equal][..], value.trim_start())
-                    }
-                    None => (Subject::Anywhere, &[][..], input),
-                },
-            };
-        let is_separator = |c: char| c.is_whitespace() || member.is_some() && ",}".contains(c);
+
+        let operator = OPERATORS.iter().find(|(sign, _)| is_name && after_name.starts_with(sign));
+        let (subject, orders, operand) = match (operator, member) {
+            (Some((sign, orders)), _) => (Subject::named(name), *orders, &after_name[sign.len()..]),
+            (None, Some((name, value))) if !value.starts_with(['{', '[']) => {
+                (Subject::Field(format!(".{name}")), &[Equal][..], value.trim_start())
+            }
+            (None, _) => (Subject::Anywhere, &[][..], input),
+        };
+
+        let is_separator = |c: char| c.is_whitespace() || (member.is_some() && ",}".contains(c));
         let (text, rest) = if operand.starts_with('"') {
-            let mut strings = serde_json::Deserializer::from_str(operand).into_iter::<String>();
-            let text = strings.next().and_then(Result::ok).ok_or(
-                r#"a quoted text is not closed: end it with ", and write \" and \\ in it"#,
-            )?;
-            (text, &operand[strings.byte_offset()..])
+            split_quoted(operand)?
         } else {
             let (text, rest) =
                 operand.split_at(operand.find(is_separator).unwrap_or(operand.len()));
-            let is_operator = OPERATORS.iter().any(|(sign, _)| *sign == text);
-            if text.is_empty() || is_operator {
-                return Err(
-                    "a term lacks its value: write it without spaces, such as mag>=4.5, or in \
-                     quotes"
-                        .to_owned(),
-                );
-            }
-            if let Some(advice) = foreign_syntax(text, operand.len() < input.len()) {
-                let term = &input[..input.len() - rest.len()];
-                return Err(format!(
-                    "the search does not understand {term}: {advice}. To find these characters, \
-                     put them in quotes"
-                ));
-            }
+            let term = &input[..input.len() - rest.len()];
+            check_unquoted(text, term, operand.len() < input.len())?;
             (text.to_owned(), rest)
         };
+
         let finder = text_finder(&text, ignores_case)?;
         let typed = match subject {
             Subject::Field(_) => text_finder(&input[..input.len() - rest.len()], ignores_case)?,
             _ => finder.clone(),
         };
+
         Ok((
             Self { is_negated, subject, orders, text, ignores_case, finder, typed },
             rest.trim_start_matches(is_separator),
@@ -158,8 +146,8 @@ impl Term {
             Subject::Header(name) => content.record.headers.iter().any(|header| {
                 let key = header.key.as_bytes();
                 let name = name.as_bytes();
-                (key == name || self.ignores_case && key.eq_ignore_ascii_case(name))
-                    && accepts(header.value.as_deref())
+                let has_name = key == name || (self.ignores_case && key.eq_ignore_ascii_case(name));
+                has_name && accepts(header.value.as_deref())
             }),
             Subject::Field(path) => {
                 let mut is_found = None;
@@ -170,7 +158,7 @@ impl Term {
                     },
                 );
                 is_found.unwrap_or_else(|| {
-                    is_anywhere(&self.typed, content) || path == "value" && accepts(content.value)
+                    is_anywhere(&self.typed, content) || (path == "value" && accepts(content.value))
                 })
             }
         }
@@ -201,6 +189,7 @@ impl Term {
         if orders.is_empty() {
             return self.finder.is_match(bytes);
         }
+
         let order = match Decimal::parse(&self.text) {
             Some(wanted) => str::from_utf8(bytes)
                 .ok()
@@ -215,13 +204,42 @@ impl Term {
     }
 }
 
+/// Returns the value of the JSON string at the start of `operand`, and the text after it.
+fn split_quoted(operand: &str) -> Result<(String, &str), &'static str> {
+    let mut strings = serde_json::Deserializer::from_str(operand).into_iter::<String>();
+    let Some(Ok(text)) = strings.next() else {
+        return Err(r#"a quoted text is not closed: end it with ", and write \" and \\ in it"#);
+    };
+    Ok((text, &operand[strings.byte_offset()..]))
+}
+
+/// Checks the `text` of a term, if it has no quotes. `term` is the whole term, for the error.
+fn check_unquoted(text: &str, term: &str, is_after_operator: bool) -> Result<(), String> {
+    let is_operator = OPERATORS.iter().any(|(sign, _)| *sign == text);
+    if text.is_empty() || is_operator {
+        return Err(
+            "a term lacks its value: write it without spaces, such as mag>=4.5, or in quotes"
+                .to_owned(),
+        );
+    }
+
+    if let Some(advice) = foreign_syntax(text, is_after_operator) {
+        return Err(format!(
+            "the search does not understand {term}: {advice}. To find these characters, put them \
+             in quotes"
+        ));
+    }
+    Ok(())
+}
+
 /// Returns advice if a text without quotes has a meaning in other searches. Here it would silently
 /// find nothing.
 fn foreign_syntax(text: &str, is_after_operator: bool) -> Option<&'static str> {
     let is_regex =
         text.len() > 2 && text.starts_with('/') && (text.ends_with('/') || text.ends_with("/i"));
+
     Some(match text {
-        _ if is_regex || is_after_operator && text.starts_with('~') => {
+        _ if is_regex || (is_after_operator && text.starts_with('~')) => {
             "it has no regular expressions"
         }
         _ if text.starts_with('*') || text.ends_with('*') => {
@@ -249,6 +267,7 @@ fn text_finder(text: &str, ignores_case: bool) -> Result<Regex, String> {
             .flat_map(|unit| [r"\\u".to_owned(), format!("(?i:{unit:04x})")])
             .collect()
     };
+
     let pattern = text.chars().map(|letter| {
         let plain = regex::escape(letter.encode_utf8(&mut [0; 4]));
         if letter.is_ascii() {
@@ -258,6 +277,7 @@ fn text_finder(text: &str, ignores_case: bool) -> Result<Regex, String> {
         let letters = other_cases.filter(|other| ignores_case && *other != letter).chain([letter]);
         format!("(?:{plain}|{})", letters.map(escaped).collect::<Vec<_>>().join("|"))
     });
+
     let mut builder = RegexBuilder::new(&pattern.collect::<String>());
     builder
         .case_insensitive(ignores_case)

@@ -43,6 +43,7 @@ pub(crate) async fn get(
 ) -> ApiResult<Response> {
     let permit = app.records.admit_reader().await?;
     let record = read(&app, path).await?;
+
     let mut decoder = RecordDecoder::new(&app);
     decoder.decode(&record).await;
     let json = record_json(&record, &decoder, range.length.unwrap_or(usize::MAX));
@@ -58,6 +59,7 @@ pub(crate) async fn value(
     let value = read(&app, path).await?.value.unwrap_or_default();
     let mut part = value.slice(range.offset.min(value.len())..);
     part.truncate(range.length.unwrap_or(usize::MAX));
+
     // A browser must never show these bytes as a page (behaviour ui_29).
     Ok((
         [("content-disposition", "attachment")],
@@ -95,6 +97,7 @@ async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<Con
         ))
     };
     find_topic(app, &topic).await?.partition(id).ok_or_else(missing)?;
+
     let mut consumer = app.config.consumer(SHORT_POLL_MS)?;
     let partition = [TopicPartition::new(topic.as_str(), id)];
     let start = offsets_at(&consumer, &partition, StartAt::Beginning).await?.remove(&id);
@@ -102,6 +105,7 @@ async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<Con
     if !(start..end).contains(&Some(offset)) {
         return Err(missing());
     }
+
     first_record(&mut consumer, &partition[0], offset..offset + 1).await?.ok_or_else(missing)
 }
 
@@ -117,6 +121,7 @@ pub(crate) async fn first_record(
             "the leader of {partition} has not answered for {FETCH_TIMEOUT:?}"
         ))
     };
+
     while let Some(records) = timeout(FETCH_TIMEOUT, consumer.poll()).await.map_err(silent)?? {
         let first = records.iter().next().transpose()?;
         if first.is_some() || records.next_offset >= offsets.end {
@@ -180,6 +185,7 @@ pub(crate) async fn produce(
     if let Some(id) = new.partition.filter(|id| info.partition(*id).is_none()) {
         return Err(ApiError::not_found(&format!("partition {id} in topic {topic}")));
     }
+
     let mut key = decode("the key", new.key, new.key_encoding)?;
     let mut value = decode("the value", new.payload, new.payload_encoding)?;
     for (what, bytes, schema, id_header) in [
@@ -193,16 +199,19 @@ pub(crate) async fn produce(
             new.headers.retain(|header| header.key != id_header);
         }
     }
+
     let mut decoded = Vec::new();
     for header in new.headers {
         decoded.push((header.key, decode("a header", header.value, header.value_encoding)?));
     }
     let headers: Vec<_> =
         decoded.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+
     let mut record = Record::to(&topic).headers(&headers);
     record.key = key.as_deref();
     record.value = value.as_deref();
     record.partition = new.partition;
+
     let producer = shared_producer(&app)?;
     // A missing permission can fail a producer permanently. The next record gets a new one, because
     // the user may have been granted it by then.
@@ -210,11 +219,14 @@ pub(crate) async fn produce(
     let delivery = producer.send(record).await.inspect_err(discard_producer)?;
     let sent_at = Instant::now();
     let placed = delivery.await.inspect_err(discard_producer).map_err(explain_failed_delivery)?;
+
     app.records.expire_histograms(&topic);
     app.topic_stats.expire(&topic);
-    Ok(Json(
-        json!({ "partition": placed.partition, "offset": placed.offset, "wait_ms": millis(sent_at.elapsed()) }),
-    ))
+    Ok(Json(json!({
+        "partition": placed.partition,
+        "offset": placed.offset,
+        "wait_ms": millis(sent_at.elapsed()),
+    })))
 }
 
 /// Adds whether the user can safely send the record again.
@@ -231,6 +243,9 @@ fn explain_failed_delivery(error: milena::Error) -> ApiError {
 
 fn shared_producer(app: &App) -> milena::Result<Producer> {
     let mut shared = app.records.producer.lock();
-    let producer = shared.clone().map_or_else(|| app.config.producer(), Ok)?;
+    let producer = match &*shared {
+        Some(producer) => producer.clone(),
+        None => app.config.producer()?,
+    };
     Ok(shared.insert(producer).clone())
 }

@@ -16,6 +16,7 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
             cluster = app.cluster.refresh().await;
         }
     }
+
     cluster.topic(name).cloned().ok_or_else(|| match cluster.outage {
         Some(_) => ApiError::unavailable("no broker answers"),
         None => ApiError::not_found(&format!("topic {name}, or this user may not see it")),
@@ -25,5 +26,8 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
 /// Asks for one topic, because a poll asks for all of them.
 async fn may_exist(app: &App, name: &str) -> bool {
     let request = app.admin.describe_topics([name.to_owned()]).timeout(POLL_TIMEOUT);
-    request.await.ok().is_none_or(|described| described.all().is_ok())
+    match request.await {
+        Ok(described) => described.all().is_ok(),
+        Err(_) => true,
+    }
 }

@@ -56,17 +56,20 @@ pub(crate) async fn list(
         Some(cluster) => cluster,
         None => app.cluster.current().await,
     };
+
     let filter = params.filter.to_lowercase();
     let mut topics: Vec<_> = cluster
         .topics
         .iter()
         .filter(|topic| filter.is_empty() || topic.info.name.to_lowercase().contains(&filter))
         .collect();
+
     let matching = topics.len();
     topics.retain(|topic| params.internal || !topic.info.is_internal || topic.has_problems());
     let hidden = matching - topics.len();
     let problems = topics.iter().filter(|topic| topic.has_problems()).count();
     topics.retain(|topic| !params.problems || topic.has_problems());
+
     let usage = app.usage.latest();
     match params.sort {
         TopicOrder::Problems if filter.is_empty() => {}
@@ -77,11 +80,13 @@ pub(crate) async fn list(
             topics.sort_by_cached_key(|topic| Reverse(usage.disks.topic_size(&topic.info.name)));
         }
     }
+
     let shown = paging.select(&topics, MAX_TOPIC_ROWS);
     if !params.cached {
         let infos: Vec<_> = shown.iter().map(|topic| Arc::clone(&topic.info)).collect();
         refresh_figures(&app, &infos).await;
     }
+
     let mut list = paging.to_json(topics.len(), shown.iter().map(|topic| row(&app, topic)));
     list["partitions"] =
         topics.iter().map(|topic| topic.info.partitions.len()).sum::<usize>().into();
@@ -128,6 +133,7 @@ pub(crate) async fn partitions(
     let topic = find_topic(&app, &name).await?;
     let all = topic.partitions.iter().collect();
     let mut list = partition_rows(&app, all, &paging).await;
+
     list["severities"] = topic
         .partitions
         .iter()
@@ -145,6 +151,7 @@ pub(crate) async fn partition_rows(
 ) -> Value {
     partitions.sort_by_key(|partition| Reverse(severity(partition)));
     let shown = paging.select(&partitions, MAX_PARTITION_ROWS);
+
     let led = if app.cluster.latest().outage.is_none() {
         led_partitions(shown.iter().copied())
     } else {
@@ -155,6 +162,7 @@ pub(crate) async fn partition_rows(
         known_offsets(&app.admin, &led, OffsetSpec::Latest),
         app.usage.current(),
     );
+
     let rows = shown.iter().map(|info| {
         let id = TopicPartition::new(Arc::clone(&info.topic), info.partition);
         json!({
@@ -186,10 +194,13 @@ pub(crate) async fn create(State(app): AppState, Json(new): Json<TopicCreation>)
         .partitions(new.partitions.unwrap_or(-1))
         .replication_factor(new.replicas.unwrap_or(-1));
     let created = app.admin.create_topic(topic.configs(new.settings)).await?;
+
     wait_for_partitions(&app, &new.name, |count| count > 0).await;
-    Ok(Json(
-        json!({ "name": new.name, "partitions": created.partitions, "replicas": created.replication_factor }),
-    ))
+    Ok(Json(json!({
+        "name": new.name,
+        "partitions": created.partitions,
+        "replicas": created.replication_factor,
+    })))
 }
 
 #[derive(Deserialize)]
@@ -232,9 +243,11 @@ pub(crate) async fn empty(
     Json(deletion): Json<TopicDeletion>,
 ) -> ApiResult {
     check_confirmation(&name, deletion.confirm.as_deref())?;
+
     // Refresh first, because the last poll may lack a new partition.
     app.cluster.refresh().await;
     let topic = find_topic(&app, &name).await?;
+
     let ends = topic
         .partitions
         .iter()
@@ -242,6 +255,7 @@ pub(crate) async fn empty(
     let results = app.admin.delete_records(ends.collect::<Vec<_>>()).await?;
     app.topic_stats.expire(&name);
     app.records.expire_histograms(&name);
+
     let mut errors = results.into_iter().filter_map(|(_, result)| result.err());
     let Some(first) = errors.next() else { return Ok(Json(json!({ "ok": true }))) };
     let message = if first.code() == Some(ErrorCode::POLICY_VIOLATION) {
