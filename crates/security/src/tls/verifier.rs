@@ -72,8 +72,8 @@ fn verify_name(
         .and_then(|parsed| verify_server_name(&parsed, name));
     let Err(error) = result else { return Ok(()) };
 
-    // rustls reads only subjectAltName. As in Java, the CN is the fallback for a certificate
-    // without a host name there.
+    // rustls reads only subjectAltName. Without a host name there, the CN counts, but only for a
+    // certificate that is itself in the trust store.
     let fields = fields_of(certificate)?;
     let mismatch = |presented| {
         CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into()
