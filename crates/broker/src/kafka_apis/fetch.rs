@@ -500,7 +500,7 @@ impl FetchParams {
             }
         };
 
-        // A scenario can make a follower appear to lag.
+        // A test can mock a follower that lags.
         let limit = match mocked.follower_end {
             Some(end) if role != Role::Leader => end,
             _ => i64::MAX,
