@@ -158,7 +158,7 @@ impl ShareFetcher {
             .filter_map(|entry| self.handle_partition(id, entry, &response.endpoints, period, turn))
             .collect();
 
-        // The rest concerns only fetches, and only their responses have a throttle time.
+        // The rest concerns only fetches. A response to ShareAcknowledge ends here.
         let Some(throttle_ms) = response.fetch_throttle_ms else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let count: i64 = acquired.iter().map(|batches| batches.count).sum();
