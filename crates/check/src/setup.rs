@@ -205,8 +205,7 @@ impl Setup {
                 .iter()
                 .map(|(key, value)| (key.as_str(), value.as_str()))
                 .collect();
-            // With the cluster's default of 2, a topic with one replica would refuse each write
-            // with acks=all.
+
             let has_min_insync = configs.iter().any(|(key, _)| *key == "min.insync.replicas");
             if *replicas == Some(1) && !has_min_insync {
                 configs.push(("min.insync.replicas", "1"));

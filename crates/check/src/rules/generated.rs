@@ -31,9 +31,9 @@ pub(super) fn is_generated(text: &str, is_string: bool, period: &RangeInclusive<
 
 fn is_random_id(text: &str) -> bool {
     let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_uuid = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && text.split('-').all(is_hex);
 
     // A ULID has 26 digits of Crockford's base 32, which leaves out four letters.
-    let is_uuid = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && text.split('-').all(is_hex);
     let is_base32 =
         |byte: u8| byte.is_ascii_alphanumeric() && !b"ILOU".contains(&byte.to_ascii_uppercase());
     let is_ulid = text.len() == 26
