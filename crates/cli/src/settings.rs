@@ -6,7 +6,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::{Context as _, bail};
-use milena::engines::printable_name;
+use milena::engines::{ConfigError, printable_name};
 use milena::properties::{self, ClientKind, ConfigProviders};
 use milena_schemas::SchemaRegistry;
 use zeroize::{Zeroize as _, Zeroizing};
@@ -234,10 +234,16 @@ pub(crate) fn is_security_setting(key: &str) -> bool {
 /// another client or framework.
 pub(crate) fn is_misspelt_bootstrap(key: &str) -> bool {
     let Err(error) = properties::clients_of(key) else { return false };
-    let letters = key.to_ascii_lowercase().replace(['.', '-', '_'], "");
 
-    // The client's error suggests the most similar setting, and knows librdkafka's names.
-    error.to_string().contains("`bootstrap.servers`")
+    // The client suggests the most similar setting, and knows librdkafka's names.
+    let suggestion = match error.cause_as() {
+        Some(ConfigError::Unknown { suggestion, .. }) => *suggestion,
+        Some(ConfigError::Renamed { name, .. }) => Some(*name),
+        _ => None,
+    };
+
+    let letters = key.to_ascii_lowercase().replace(['.', '-', '_'], "");
+    suggestion == Some("bootstrap.servers")
         || resembles_bootstrap(&letters)
         || ["brokers", "brokerlist", "zookeeperconnect"].iter().any(|end| letters.ends_with(end))
 }

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-pub use milena_core::config::printable_name;
-use milena_core::config::{ConfigError, ProducerConfig};
+use milena_core::config::ProducerConfig;
+pub use milena_core::config::{ConfigError, printable_name};
 use milena_core::consumer::group::{CommitErrors, GroupHandle, RecordOffsets};
 use milena_core::consumer::{FetchedBatches, RecordOrigin};
 use milena_core::producer::ProducerShared;
