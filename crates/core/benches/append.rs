@@ -214,7 +214,7 @@ fn call(
             match shared.append(topic, &record, TIMESTAMP, now(start), memory.take()) {
                 Ok(Append::Appended(delivery)) => appended = Some(delivery),
                 Ok(Append::NeedsMemory(wait)) => {
-                    memory = Some(block_on(wait, &waker).expect("open"))
+                    memory = Some(block_on(wait, &waker).expect("open"));
                 }
                 Err(error) => panic!("{error}"),
             }

@@ -47,8 +47,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     while offset < reader.log_end_offset() {
         let data = reader.read(offset, 1 << 20, i64::MAX, true)?;
         offset = data.next_offset;
-        reads = reads + 1;
-        bytes = bytes + data.records.len();
+        reads += 1;
+        bytes += data.records.len();
     }
     let micros = started.elapsed().as_secs_f64() * 1e6 / f64::from(reads);
     println!("read: {micros:.1} µs per read of {} bytes", bytes / reads as usize);

@@ -110,18 +110,18 @@ async fn serve(
         match call {
             HostCall::NextStep => started_count += 1,
             HostCall::Observe { subject, value } => {
-                steps[started_count - 1].observe(&subject, &value)
+                steps[started_count - 1].observe(&subject, &value);
             }
             HostCall::Append { partition, count } => cluster.append(&partition, count).await?,
             HostCall::DescribeGroup => {
-                reply = serde_json::to_string(&cluster.describe_group().await?)?
+                reply = serde_json::to_string(&cluster.describe_group().await?)?;
             }
             HostCall::ReadLogs => reply = serde_json::to_string(&cluster.read_logs().await?)?,
             HostCall::FailRequests { client, api, error, times } => {
                 cluster.fail_requests(client, api, &error, times)?;
             }
             HostCall::FailFetches { client, error, times } => {
-                cluster.fail_fetches(client, &error, times)?
+                cluster.fail_fetches(client, &error, times)?;
             }
             HostCall::Heal { client, api } => cluster.heal(client, api),
             HostCall::Expire { client } => cluster.expire(&client).await?,

@@ -91,7 +91,7 @@ impl<C: HookContext> ScriptGroup<C> {
             ["read", ref handling @ ..] => self.read(name, handling)?,
             ["read-to-eof"] if self.has_commit_timer => self.read(name, &[])?,
             ["read-to-eof"] if self.members[name].reports_eof => {
-                self.members[name].drain(&[], &self.ends)?
+                self.members[name].drain(&[], &self.ends)?;
             }
             ["read-to-eof"] => {}
             ["poll", partition, count, ref handling @ ..] => {

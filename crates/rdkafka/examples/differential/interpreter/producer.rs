@@ -117,7 +117,7 @@ impl ScriptProducer {
                     .observe("p init", show_result(self.producer.init_transactions(STUCK_TIMEOUT)));
             }
             ["begin"] => {
-                self.host.observe("p begin", show_result(self.producer.begin_transaction()))
+                self.host.observe("p begin", show_result(self.producer.begin_transaction()));
             }
             ["commit"] => {
                 self.host.observe(
