@@ -60,6 +60,7 @@ impl ControlRequestHandler {
 
     /// Registers the broker again after its session has timed out.
     pub(crate) fn register_again(&self, info: BrokerInfo) -> Result<(), ClusterRegistryError> {
+        // The logs have stayed open, so they are still intact and the broker is still serving them.
         self.register(info, |_| {}, |_| {})
     }
 
@@ -80,7 +81,7 @@ impl ControlRequestHandler {
         &self,
         info: BrokerInfo,
         update_intact_logs: impl FnOnce(&mut IntactLogs),
-        then: impl FnOnce(&ReplicaManager),
+        after_registration: impl FnOnce(&ReplicaManager),
     ) -> Result<(), ClusterRegistryError> {
         let mut fence = self.fence.lock();
         let mut intact_logs = self.intact_logs.lock();
@@ -91,7 +92,7 @@ impl ControlRequestHandler {
         fence.update_epochs(registration);
         self.replica_manager.set_broker_epoch(registration.broker_epoch);
 
-        then(&self.replica_manager);
+        after_registration(&self.replica_manager);
         self.remove_strays();
         Ok(())
     }
@@ -113,6 +114,8 @@ impl ControlRequestHandler {
         let (updates, mut outcomes): (Vec<_>, Vec<_>) = topics.unzip();
         self.replica_manager.become_leader_or_follower(&updates);
 
+        // A partition whose log could not be opened is offline, and its lookup returns the error
+        // for the response.
         for (update, TopicOutcomes { topic, partitions }) in updates.iter().zip(&mut outcomes) {
             partitions.extend(update.partitions.iter().map(|(number, _)| {
                 let found = self.replica_manager.partition(topic, *number);
@@ -120,7 +123,8 @@ impl ControlRequestHandler {
             }));
         }
 
-        // The controller may need these reports to elect the replica with the most complete log.
+        // If a partition has no leader, report the state of its log. The controller may need that
+        // to elect the replica with the most complete log.
         let mut states = request.topics.iter().flat_map(|topic| &topic.partitions);
         if states.any(|(_, state)| state.leader == NO_LEADER) {
             let logs = self.replica_manager.leaderless_logs();
@@ -182,7 +186,8 @@ impl ControlRequestHandler {
             let mut partitions = Vec::new();
             for partition in &topic.partitions {
                 let current = self.leader_epoch(&topic.name, partition.partition);
-                // −1 and −2 are not leader epochs.
+                // A negative value is not a leader epoch, so it is never fenced: −1 means unknown,
+                // and −2 means that the topic is being deleted.
                 let is_fenced = partition.leader_epoch >= 0
                     && current.is_some_and(|epoch| epoch > partition.leader_epoch);
                 let code = if is_fenced { ErrorCode::FENCED_LEADER_EPOCH } else { ErrorCode::NONE };
@@ -237,6 +242,8 @@ impl ControlRequestHandler {
         self.fence.lock()
     }
 
+    /// Checks the epochs of a request, and returns the lock that keeps other control requests out
+    /// while it is applied.
     fn admit(&self, stamp: ControlStamp) -> Result<MutexGuard<'_, ControlFence>, ErrorCode> {
         let mut fence = self.fence.lock();
         let may_have_strays = fence.admit(stamp).inspect_err(|error| {
@@ -260,7 +267,8 @@ impl ControlRequestHandler {
     fn remove_strays(&self) {
         let state = self.registry.cluster_state();
         self.stop_strays(&state);
-        // After a start, logs exist before their replicas have roles.
+        // `stop_strays` sees only replicas that have a role. After a start, there are also logs
+        // that have no role yet.
         self.replica_manager.remove_stray_logs(&state);
         self.remove_deleted_topics(&state);
     }
@@ -296,6 +304,8 @@ impl ControlRequestHandler {
         let cached = self.metadata_cache.snapshot();
         let existing: BTreeSet<_> = state.topics.values().map(|topic| topic.id.0).collect();
         let gone = cached.topics().filter(|topic| !existing.contains(&topic.id.0));
+
+        // The cache removes a partition when an update gives it the leader LEADER_DURING_DELETE.
         let gone: Vec<TopicUpdate> = gone
             .map(|topic| {
                 let mut partitions = topic.partitions().to_vec();

@@ -26,8 +26,8 @@ use crate::tasks::{BoxFuture, TaskGate};
 /// Pause before another attempt to reach a broker.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// Receives the brokers' responses (Kafka: `ControllerEventManager`). A channel sends its next
-/// request when the future is done.
+/// Receives the brokers' responses (Kafka: `ControllerEventManager`). A channel waits for the
+/// returned future before it sends its next request.
 pub(super) trait ControllerEvents: Debug + Send + Sync {
     /// Called when a broker has handled a request of the controller with this epoch. `failed` has
     /// the partitions whose log it cannot use.
@@ -54,7 +54,8 @@ pub(super) struct ControllerChannelManager {
     channels: BTreeMap<i32, BrokerChannel>,
 }
 
-/// The queue of a broker. It exists for one session of the broker, whose events limit its length.
+/// The queue of requests for one broker. It needs no size limit, because it is dropped when the
+/// broker's session ends, and holds only the requests for the events of that session.
 #[derive(Debug)]
 struct BrokerChannel {
     broker_epoch: i64,
@@ -129,7 +130,7 @@ struct RequestSendTask {
 
 /// Whether the request must not be repeated after this error: there is a newer controller, the
 /// broker has registered again, or it has handled a later request. All other errors are retried,
-/// because no other broker would send these changes.
+/// because later requests contain only later changes, so the broker would never get these.
 fn is_final(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -156,7 +157,8 @@ impl RequestSendTask {
                     events.later_controller_found(controller_epoch).await;
                     return;
                 }
-                // The broker has registered again. The registry will report it.
+                // Usually the broker has registered again. When the registry reports its new epoch,
+                // `brokers_changed` opens a new channel.
                 Err(error) => {
                     tracing::info!(
                         broker = request.broker,

@@ -34,9 +34,11 @@ impl<'a> SelectedPartitions<'a> {
 }
 
 impl ControllerEngine {
-    /// Combines the requests of several decisions. Separate requests would make the brokers' work
-    /// grow with the square of their number. Use it only for decisions that do not depend on
-    /// responses to earlier ones.
+    /// Runs several decisions, and commits their changes together, with one request of each kind
+    /// for each broker. A broker copies its whole map of topics for each request, so with separate
+    /// requests, creating n topics would take time in the order of n².
+    ///
+    /// Use it only for decisions that do not depend on the brokers' responses to earlier ones.
     pub(crate) fn batched<T>(&mut self, decide: impl FnOnce(&mut Self) -> T) -> T {
         self.collected = Some(Batch::default());
         let response = decide(self);
@@ -53,6 +55,7 @@ impl ControllerEngine {
     /// that does not know its role yet, then the metadata, and deletions last.
     pub(super) fn commit(&mut self, batch: &Batch) {
         if let Some(collected) = &mut self.collected {
+            // Inside `batched`, which commits all changes at its end.
             return collected.merge(batch);
         }
 
@@ -198,8 +201,8 @@ impl ControllerEngine {
     fn topic_update(&self, selected: &SelectedPartitions<'_>) -> TopicUpdate {
         let SelectedPartitions { name, topic, .. } = *selected;
         let partitions = selected.partitions().map(|(partition, state)| {
-            // Only replicas with a failed disk. The metadata cache itself adds those on dead
-            // brokers.
+            // List only the replicas with a failed disk as offline. Each metadata cache adds the
+            // replicas on dead brokers itself.
             let has_failed = |id: &i32| self.is_alive(*id) && !self.is_online(*id, name, partition);
             PartitionUpdate {
                 partition,
@@ -237,6 +240,7 @@ impl ControllerEngine {
                 body.topics.iter().map(|topic| topic.name.clone()).collect()
             }
         };
+        // `is_complete` looks topics up with a binary search.
         topics.sort_unstable();
 
         self.next_request += 1;

@@ -36,7 +36,7 @@ pub(crate) struct CreatePartitions {
     pub(crate) assignments: Option<Vec<Vec<i32>>>,
 }
 
-/// The only broker of a controller without a cluster.
+/// A standalone broker, as its own controller sees it: requests are function calls.
 pub(crate) trait LocalBroker: fmt::Debug + Send + Sync {
     /// The latest broker epoch. Does not block.
     fn broker_epoch(&self) -> i64;
@@ -54,7 +54,7 @@ pub(crate) enum ControlTransport {
     Wire(TaskGate, BrokerConnector),
 }
 
-/// The controller for one broker.
+/// The access of one broker to the controller role. Each broker has one, elected or not.
 ///
 /// While this broker is the active controller, each method is one transaction: the engine decides,
 /// the state is saved, and the requests to the brokers are queued. This runs on a blocking thread,
@@ -63,15 +63,17 @@ pub(crate) enum ControlTransport {
 #[derive(Debug)]
 pub(crate) struct Controller {
     config: ControllerConfig,
-    /// `min.insync.replicas` from the start of this broker.
+    /// `min.insync.replicas` as configured when this broker started. A dynamic setting overrides
+    /// it.
     min_insync_replicas: i32,
     registry: Arc<ClusterRegistry>,
     delivery: ControlTransport,
     /// Locked while the state is saved.
     active: Mutex<Option<ActiveController>>,
     is_active: Arc<AtomicBool>,
-    /// Wakes waiting requests after each event of the active controller, and at its end. A watch
-    /// channel would wake them in random order.
+    /// Wakes waiting requests after each event of the active controller, and when it resigns. This
+    /// is not a watch channel, because that wakes its waiters in random order, and a simulation
+    /// could not be repeated.
     events: Arc<Notify>,
     /// Start of the engine's time.
     started: Instant,
@@ -134,8 +136,9 @@ impl Controller {
         self.apply_view(self.active.lock(), view, broker_epoch);
     }
 
-    /// Like [`apply_registry_view`](Self::apply_registry_view), with the current state of the
-    /// registry. A state from before an election would make the new controller resign.
+    /// Like [`apply_registry_view`](Self::apply_registry_view), but reads the current view itself,
+    /// under the controller's lock. A view that was read earlier could be from before this broker's
+    /// election, and would make it resign.
     pub(crate) fn check_registry(&self, broker_epoch: i64) {
         let active = self.active.lock();
         let view = self.registry.watch().borrow().clone();
@@ -197,7 +200,8 @@ impl Controller {
         Some(ActiveController { info, engine, channels: self.channels(), _is_active })
     }
 
-    /// Sends no further request, even while a caller still waits for one of its operations.
+    /// Ends the active controller as if its process had died. It sends no further request, even if
+    /// a caller is still waiting for one of its operations.
     #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn kill(&self) {
         *self.active.lock() = None;
@@ -227,8 +231,10 @@ impl Controller {
             let Ok(next) = blocking(read_state).await else { return };
 
             let due = match next {
+                // This broker is not the controller, so only an event can change anything.
                 None => None,
-                // The controller was just elected.
+                // The controller was just elected. Run `handle_time` at once, which schedules the
+                // first timeout.
                 Some(None) => Some(self.started),
                 // If the time overflows, the timeout never fires.
                 Some(Some(due)) => self.started.checked_add(due),
@@ -277,12 +283,12 @@ impl Controller {
             if let Some(info) = info
                 && info.epoch == epoch
             {
-                // Resigning starts an election. That is also right if the broker was wrong and
-                // there is no newer controller.
+                // A broker has reported a newer controller. Even if that is wrong, resigning does
+                // no harm, because it starts a new election.
                 self.resign_if_active(info);
             }
         });
-        // The task was cancelled: the broker is stopping.
+        // An error means that the task was cancelled because the broker is stopping.
         let _cancelled = done.await;
     }
 
@@ -357,7 +363,9 @@ impl Controller {
             Err(_) => String::new(),
         };
 
-        self.wait_for_brokers(responses.iter().map(name).collect(), responses, false, wait).await
+        let names = responses.iter().map(name).collect();
+        let validate_only = false;
+        self.wait_for_brokers(names, responses, validate_only, wait).await
     }
 
     /// Adds partitions to topics, and waits like [`create_topics`](Self::create_topics).
@@ -407,7 +415,8 @@ impl Controller {
         done.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
 
-    /// Applies the dynamic settings of brokers, which each transaction reads. Blocking.
+    /// Applies changed dynamic broker settings. Each transaction begins by reading them, so an
+    /// empty transaction is enough. Blocking.
     pub(crate) fn apply_broker_settings(&self) {
         if self.is_active()
             && let Err(error) = self.transaction(self.active.lock(), |_| ())
@@ -454,8 +463,8 @@ impl Controller {
         self.run(move |engine| engine.handle_elect_leaders(kind, partitions)).await
     }
 
-    /// Moves replicas, or cancels that. With `keeps_factor`, the number of replicas must not
-    /// change.
+    /// Moves partitions to their target replicas; a target of `None` cancels a reassignment. With
+    /// `keeps_factor`, the number of replicas must not change.
     pub(crate) async fn alter_reassignments(
         self: &Arc<Self>,
         wanted: Vec<(String, i32, Option<Vec<i32>>)>,
@@ -492,6 +501,7 @@ impl Controller {
         self.run(alter).await
     }
 
+    /// Runs `handle` as one transaction on a blocking thread.
     async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         handle: impl FnOnce(&mut ControllerEngine) -> T + Send + 'static,
@@ -514,6 +524,7 @@ impl Controller {
         }
     }
 
+    /// Lets the engine decide, then saves the state and sends the requests. Blocking.
     fn transaction<T>(
         &self,
         mut active: MutexGuard<'_, Option<ActiveController>>,
@@ -538,6 +549,9 @@ impl Controller {
             .broker_value("unclean.leader.election.enable");
         engine.set_unclean_default(dynamic.unwrap_or(self.config.unclean_leader_election));
 
+        // Each broker may have its own default. The lowest one counts, because a leader with that
+        // value can advance the high watermark with the fewest replicas, and the ELR must be
+        // cleared then.
         let min_insync_replicas = engine.live.keys().chain([&self.config.node_id]).map(|id| {
             let dynamic =
                 self.registry.configs().for_broker(*id).broker_value("min.insync.replicas");
@@ -547,8 +561,8 @@ impl Controller {
         engine.set_default_min_insync_replicas(lowest);
     }
 
-    /// Carries out the engine's pending effects. If the first effect fails, the engine returns to
-    /// `before`.
+    /// Carries out the engine's pending effects. If the disk fails before any request was sent, the
+    /// engine is rolled back to `before`. After any other failure to save, the controller resigns.
     fn run_effects(
         &self,
         mut active: MutexGuard<'_, Option<ActiveController>>,
@@ -564,7 +578,8 @@ impl Controller {
 
         while let Some(effect) = engine.poll_effect() {
             match effect {
-                // The last state contains all earlier ones, so one write is enough.
+                // The first write saved the engine's latest state, which includes the decisions
+                // behind the later `Persist` effects.
                 Effect::Persist if Arc::ptr_eq(&saved, engine.state()) => {}
                 Effect::Persist => match self.registry.write(engine.state().clone()) {
                     Ok(()) => saved = engine.state().clone(),
@@ -638,6 +653,7 @@ impl Controller {
             return responses;
         }
 
+        // The list is reversed, because `incomplete_topics` removes topics from its end.
         let succeeded = names.iter().zip(&responses).filter(|(_, response)| response.is_ok());
         let mut incomplete: Vec<String> = succeeded.map(|(name, _)| name.clone()).rev().collect();
         let all_complete = async {
@@ -671,9 +687,9 @@ impl Controller {
         responses
     }
 
-    /// Removes topics from the end of the list that all live brokers have. If this broker is no
-    /// longer the controller, all topics count as complete: the next controller sends everything
-    /// again.
+    /// Removes complete topics from the end of the list, and stops at the first one that a live
+    /// broker has not confirmed yet. If this broker is no longer the controller, all topics count
+    /// as complete, because the next controller sends everything again.
     async fn incomplete_topics(self: Arc<Self>, mut topics: Vec<String>) -> Vec<String> {
         let read_state = move || {
             let active = self.active.lock();
@@ -683,7 +699,7 @@ impl Controller {
             while topics.pop_if(|topic| is_complete(topic)).is_some() {}
             topics
         };
-        // The task was cancelled: the broker is stopping.
+        // An error means that the task was cancelled because the broker is stopping.
         blocking(read_state).await.unwrap_or_default()
     }
 }

@@ -1,8 +1,8 @@
 //! Which replica may lead when no in-sync replica can (KIP-966).
 //!
-//! A replica that returns from a crash, or with a missing or changed log, may have lost records. It
-//! leaves the ISR and the ELR, also as their last member. A partition with an empty ISR gets as its
-//! leader:
+//! A replica that returns from a crash, or with a missing or changed log, may have lost records. So
+//! it leaves the ISR and the ELR (the eligible leader replicas), even if it is their last member. A
+//! partition with an empty ISR gets as its leader:
 //!
 //! 1. an eligible leader replica, or else
 //! 2. the replica with the most complete log, when all replicas have reported their logs.
@@ -78,6 +78,8 @@ impl ControllerEngine {
         is_unclean: bool,
     ) -> Option<i32> {
         let replicas = &partition.replicas;
+        // A replica is complete if it has all committed records. A sole replica counts as complete,
+        // because no other log could have more.
         let is_complete = |id: &i32| partition.elr.contains(id) || replicas.len() == 1;
         let can_lead = |id: &i32| self.is_eligible(*id, topic, number) && is_complete(id);
         if let Some(leader) = replicas.iter().copied().find(can_lead) {
@@ -153,12 +155,13 @@ impl ControllerEngine {
         next: &mut PartitionRegistration,
     ) {
         let was_complete = |id: &i32| before.isr.contains(id) || before.elr.contains(id);
-        let may_commit =
+        let can_advance_high_watermark =
             next.isr.len() >= effective_min_isr(self.min_insync_replicas(topic), &next.replicas);
 
-        // The replicas outside the ISR stop being complete when the high watermark can advance
-        // without them, or when a replica leads that was not complete itself.
-        if next.leader != NO_LEADER && (may_commit || !was_complete(&next.leader)) {
+        // A replica outside the ISR is complete while it has all committed records. That ends when
+        // the high watermark can advance without it, or when a replica leads that was not complete
+        // itself.
+        if next.leader != NO_LEADER && (can_advance_high_watermark || !was_complete(&next.leader)) {
             next.elr = Vec::new();
             next.last_known_elr = Vec::new();
             return;
@@ -200,6 +203,7 @@ impl ControllerEngine {
         let Some(topic) = self.state.topics.get(name).cloned() else { return };
         for (number, partition) in (0..).zip(&topic.partitions) {
             if !partition.elr.is_empty() || !partition.last_known_elr.is_empty() {
+                // `set_partition` recomputes the ELR.
                 self.set_partition(name, number, partition.clone());
             }
         }
@@ -232,23 +236,30 @@ pub(super) fn most_complete(logs: &[ReportedLog<'_>], last_known_elr: &[i32]) ->
     }
 }
 
-/// The longest of the selected logs; the first one among equals.
+/// Returns the longest of the selected logs, or the first one among equals. Logs that reach the
+/// highest reported high watermark come first; then the last leader epoch decides, and then the end
+/// offset.
 fn longest<'a>(
     logs: &[ReportedLog<'a>],
     is_selected: impl Fn(&ReportedLog<'a>) -> bool,
 ) -> Option<ReportedLog<'a>> {
     let selected = || logs.iter().copied().filter(&is_selected);
-    // A log that retention has emptied may have no epoch, and still be ahead.
+    // A log that retention has emptied may have no epoch, and still be ahead of the others. So the
+    // epoch is compared only among the logs that reach the highest high watermark.
     let committed = selected().map(|(_, log)| log.high_watermark).max()?;
+
+    // `max_by_key` returns the last one among equals, hence `rev`.
     let (best_id, best) = selected().rev().max_by_key(|(_, log)| {
         let end = log.end_offset;
-        let last_epoch = if log.start_offset == end && end > 0 { log.epochs.last() } else { None };
-        let last_epoch = last_epoch.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
+        let is_emptied = log.start_offset == end && end > 0;
+        let kept_entry = if is_emptied { log.epochs.last() } else { None };
+        let last_epoch = kept_entry.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
         (end >= committed, last_epoch, end, log.size, log.start_offset)
     })?;
 
-    // Prefer such an emptied log to one that ends at the same offset without knowing that it is
-    // committed. The latter has no more records, and its last ones may have been replaced.
+    // If the best log ends at `committed` but does not know that its last records are committed, a
+    // later leader may have replaced them. A log that was emptied at the same offset is safer,
+    // because it lacks only records that retention has deleted.
     let is_emptied =
         |(_, log): &ReportedLog<'a>| log.start_offset == committed && log.end_offset == committed;
     let is_doubtful = best.end_offset == committed && best.high_watermark < committed;
@@ -261,12 +272,15 @@ fn longest<'a>(
 
 /// Whether the reports prove that `log` has the records of `base`, or has deleted them.
 ///
-/// Without proof, the answer is no, and the baseline leads, as it would in Kafka. A wrong yes is
-/// far worse: it replaces committed records even if the baseline has lost nothing.
+/// Without proof, this returns false, and the baseline becomes the leader, as it would in Kafka.
+/// Wrongly returning true would be far worse: the other log would replace committed records even if
+/// the baseline has lost nothing.
 fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
     let end = base.end_offset;
     let last_epoch = epoch_before(base, base.end_offset);
-    // A follower that fetched compacted records may have other start offsets for their epochs.
+    // A follower that fetched compacted records may have other start offsets for their epochs, so
+    // the epochs at `end` can differ although the history is the same. A high watermark beyond
+    // `end`, in the same or a later epoch, is proof too.
     let has_committed_more =
         log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;
 

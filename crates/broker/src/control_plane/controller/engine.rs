@@ -41,16 +41,16 @@ pub(crate) struct LeaderRebalance {
 
 /// The controller (Kafka: `KafkaController`).
 ///
-/// Each decision is in `state`, and [`Effect::Persist`] is emitted, before an effect sends it. It
-/// increases the leader epoch of its partitions, because brokers ignore a LeaderAndIsr without a
-/// newer epoch.
+/// A decision first changes `state` and emits [`Effect::Persist`], and only then the effects that
+/// send it to the brokers. A decision also increases the leader epoch of its partitions, because
+/// brokers ignore a LeaderAndIsr without a newer epoch.
 #[derive(Debug, Clone)]
 pub(crate) struct ControllerEngine {
     pub(super) config: ControllerConfig,
     pub(super) state: Arc<ClusterState>,
     /// All live brokers, including those that are shutting down.
     pub(super) live: BTreeMap<i32, LiveBroker>,
-    /// Requests to live brokers without a response.
+    /// Requests to live brokers that have not been answered yet.
     pub(super) in_flight: BTreeMap<RequestId, InFlightControlRequest>,
     pub(super) next_request: i64,
     pub(super) effects: VecDeque<Effect>,
@@ -159,18 +159,18 @@ impl ControllerEngine {
 
         // A broker that has restarted is handled twice: its old epoch dies here, and its new one
         // joins below.
-        let stays = |id: &i32, epoch: i64| {
+        let has_same_epoch = |id: &i32, epoch: i64| {
             registered.get(id).is_some_and(|registered| registered.epoch == epoch)
         };
         let live_before = self.live.len();
-        self.live.retain(|id, broker| stays(id, broker.epoch));
+        self.live.retain(|id, broker| has_same_epoch(id, broker.epoch));
         let has_dead_brokers = self.live.len() < live_before;
         self.in_flight.retain(|_, request| self.live.contains_key(&request.broker));
 
         let has_failed_log_dirs = self.record_failed_log_dirs(registered);
         let has_reports = self.record_leaderless_logs(registered);
         if has_failed_log_dirs || has_dead_brokers {
-            self.update_partitions(&BTreeSet::new(), BTreeSet::new());
+            self.update_partitions_after_failure();
         }
 
         let joined: BTreeSet<i32> =
@@ -197,9 +197,9 @@ impl ControllerEngine {
         self.complete_reassignments();
     }
 
-    /// Removes a broker that is down from the registered ones, so that it gets no further replicas
-    /// (UnregisterBroker). It keeps those that it has. If it returns nevertheless, it counts as a
-    /// broker that may have lost records.
+    /// Unregisters a broker that is down, so that it gets no further replicas (UnregisterBroker).
+    /// The broker keeps the replicas that it has. If it returns after all, the controller assumes
+    /// that it may have lost records.
     ///
     /// # Errors
     /// INVALID_REQUEST for a live broker, and BROKER_ID_NOT_REGISTERED.
@@ -259,13 +259,21 @@ impl ControllerEngine {
                     broker.offline.entry(topic.to_string()).or_default().insert(*partition);
             }
 
-            // If the whole log directory has failed, failed partitions are not new information.
+            // If the whole log directory has failed, all of the broker's replicas were already
+            // treated as offline.
             if has_changed && !broker.log_dir_failed {
-                self.update_partitions(&BTreeSet::new(), BTreeSet::new());
+                self.update_partitions_after_failure();
             }
         }
 
         self.complete_deletions();
+    }
+
+    /// Checks all partitions after brokers or replicas have gone offline.
+    fn update_partitions_after_failure(&mut self) {
+        let restarted = BTreeSet::new();
+        let joined = BTreeSet::new();
+        self.update_partitions(&restarted, joined);
     }
 
     /// Checks all partitions: removes dead brokers, `restarted` ones and replicas that may have
@@ -282,6 +290,7 @@ impl ControllerEngine {
         }
 
         let mut batch = Batch { joined, brokers_changed: true, ..Batch::default() };
+        // The brokers that partitions with an empty ISR are waiting for.
         let mut absent = BTreeSet::new();
         for PartitionChange { topic: name, number, next, has_new_epoch } in changes {
             if next.isr.is_empty() && has_new_epoch {
@@ -324,7 +333,8 @@ impl ControllerEngine {
 
                 let mut next =
                     self.next_partition_state((name, number), current, unclean, restarted);
-                // If the demotion alone has shrunk the ISR, that needs a new epoch too.
+                // If only `demote` has shrunk the ISR, the brokers must learn of that too, so it
+                // needs a new epoch.
                 if next.is_none() && current.isr != partition.isr {
                     next = Some(current.with_leader(current.leader, current.isr.clone()));
                 }
@@ -368,8 +378,9 @@ impl ControllerEngine {
 
         let kind = if unclean { ElectionKind::Unclean } else { ElectionKind::Clean };
 
-        // If the last leader may have lost records, no dead member of the ISR is better than the
-        // others, so all of them become eligible leader replicas.
+        // The last leader may have lost records, and no other member of the ISR is online. None of
+        // the offline members is better than the others, so the ISR is emptied, and `update_elr`
+        // makes all of them eligible leader replicas.
         let is_leader_demoted =
             partition.leader != NO_LEADER && !partition.isr.contains(&partition.leader);
         if isr.is_empty() && is_leader_demoted {
@@ -384,6 +395,8 @@ impl ControllerEngine {
             return Some(partition.with_leader(election.leader, election.isr));
         }
 
+        // No replica can lead. If the whole ISR is offline, one member stays in it, and the
+        // partition waits for that one.
         let isr = if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
         let has_changed = partition.leader != NO_LEADER || isr != partition.isr;
         has_changed.then(|| partition.with_leader(NO_LEADER, isr))
@@ -426,6 +439,7 @@ impl ControllerEngine {
         self.is_online(broker, topic, partition) && !self.live[&broker].shutting_down
     }
 
+    /// Stores the next state of a partition, after updating its ELR.
     pub(super) fn set_partition(
         &mut self,
         topic: &str,
@@ -464,8 +478,8 @@ impl ControllerEngine {
     }
 }
 
-/// Returns the partition after some of its replicas may have lost records. `None` if none of them
-/// is in the ISR or the ELR.
+/// Moves the replicas that may have lost records from the ISR and the ELR to `last_known_elr`.
+/// Returns `None` if there is no such replica in either list.
 fn demote(
     partition: &PartitionRegistration,
     may_have_lost: impl Fn(i32) -> bool,

@@ -42,10 +42,12 @@ impl ControlFence {
         self.record_controller_epoch(registration.controller_epoch);
     }
 
-    /// Checks a request, and records its epoch and sequence number. Returns whether the broker must
-    /// check for stray replicas: after the first request of a new controller, because the previous
-    /// one may have died before it sent all changes; and after its own registration, because the
-    /// controller did not send earlier decisions.
+    /// Checks a request, and records its epoch and sequence number.
+    ///
+    /// Returns whether the broker must check for stray replicas, because it may have missed a
+    /// StopReplica. That is so for the first request of a new controller, since the previous one
+    /// may have died before it sent all changes. It is also so for the first request after a
+    /// registration, since the controller sends nothing to a broker without a session.
     ///
     /// Accepts a newer broker epoch than the broker's own, because the controller may learn of a
     /// registration before the broker does.

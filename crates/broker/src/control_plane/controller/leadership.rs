@@ -65,7 +65,8 @@ impl ControllerEngine {
 
         let isr: Vec<i32> = change.isr.iter().map(|(id, _)| *id).collect();
         if isr == partition.isr {
-            // The leader repeats the request, because the response was lost.
+            // The ISR is already as requested. The leader is probably repeating a request whose
+            // response was lost.
             return Ok(partition.clone());
         }
         if change.partition_epoch < partition.partition_epoch {
@@ -180,7 +181,8 @@ impl ControllerEngine {
         kind: ElectionKind,
         partitions: Option<Vec<(String, i32)>>,
     ) -> Vec<((String, i32), Result<(), ControllerError>)> {
-        let skips_needless = partitions.is_none();
+        // A request for all partitions gets no results for those that need no election.
+        let is_for_all_partitions = partitions.is_none();
         let partitions = partitions.unwrap_or_else(|| self.all_partitions());
 
         let mut batch = Batch::default();
@@ -197,7 +199,7 @@ impl ControllerEngine {
 
             let is_needless =
                 response.as_ref().is_err_and(|error| error.code == ErrorCode::ELECTION_NOT_NEEDED);
-            if !(skips_needless && is_needless) {
+            if !(is_for_all_partitions && is_needless) {
                 responses.push(((name, number), response));
             }
         }
@@ -259,7 +261,11 @@ impl ControllerEngine {
             let unclean =
                 self.state.topics.iter().filter(|(_, topic)| self.allows_unclean_election(topic));
             let names: Vec<_> = unclean.map(|(name, _)| name.clone()).collect();
-            self.batched(|engine| names.iter().for_each(|name| engine.elect_missing_leaders(name)));
+            self.batched(|engine| {
+                for name in &names {
+                    engine.elect_missing_leaders(name);
+                }
+            });
         }
     }
 
@@ -287,7 +293,7 @@ impl ControllerEngine {
     }
 }
 
-/// Time from the election of a controller to its first check.
+/// Time from the election of a controller to its first check of the leader balance.
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 
 /// The partitions whose preferred leader is one broker.
@@ -326,8 +332,9 @@ impl ControllerEngine {
         }
     }
 
-    /// Returns the partitions to move back to their preferred leader. A live broker's partitions
-    /// are included if others lead more than `percentage` of those that prefer it.
+    /// Returns the partitions to move back to their preferred leader. Each live broker is checked
+    /// on its own: with a `percentage` of 10, a broker that is the preferred leader of 20
+    /// partitions gets them back if other brokers lead 3 or more of them.
     fn unbalanced(&self, percentage: u32) -> Vec<(String, i32)> {
         let mut by_broker: BTreeMap<i32, PreferredPartitions> = BTreeMap::new();
         for (name, topic) in &self.state.topics {

@@ -38,7 +38,8 @@ impl ControllerEngine {
         let mut named = BTreeSet::new();
         let results = self.batched(|engine| {
             let start = |(topic, number, target): (String, i32, _)| {
-                // One batch cannot stop a replica and then add it again.
+                // A second change of the same partition could add a replica that the first one has
+                // dropped. StopReplica is sent last in a batch, so it would delete the new replica.
                 if !named.insert((topic.clone(), number)) {
                     return refuse(
                         ErrorCode::INVALID_REQUEST,
@@ -173,8 +174,9 @@ impl ControllerEngine {
         });
     }
 
-    /// The partition in its next epoch, with leader and ISR limited to its replicas. `None` if no
-    /// replica can lead, unless there was no leader before.
+    /// Returns the partition in its next epoch, after removing from the ISR the brokers that are no
+    /// longer replicas, and electing a new leader if the old one is among them. Returns `None` if
+    /// the partition would lose its leader, or if it has no leader and would have an empty ISR.
     fn limited_to_replicas(
         &self,
         topic: &str,
@@ -236,9 +238,9 @@ impl ControllerEngine {
 /// Whether the old replicas of a reassignment can be removed (Kafka:
 /// `PartitionReassignmentReplicas.maybeCompleteReassignment`).
 ///
-/// The new replicas must be in sync. One that stays may be down, unless the replication factor
-/// decreases: if the replicas change from 1, 2 and 3 to 1 and 3 while broker 3 is down, removing
-/// broker 2 would leave a single copy.
+/// The new replicas must be in sync. A replica that stays may be down, unless the replication
+/// factor decreases. For example, if the replicas change from 1, 2 and 3 to 1 and 3 while broker 3
+/// is down, removing broker 2 would leave a single copy.
 fn can_complete(partition: &PartitionRegistration) -> bool {
     let are_in_sync = |replicas: &[i32]| replicas.iter().all(|id| partition.isr.contains(id));
     if partition.adding_replicas.len() < partition.removing_replicas.len() {

@@ -32,7 +32,9 @@ impl ControllerEngine {
         let assignments = if request.assignments.is_empty() {
             let partitions = self.validate_partition_count(request.num_partitions)?;
             let factor = self.validate_replication_factor(request.replication_factor)?;
-            self.assign(self.state.topics.len(), partitions, factor)?
+            // Each new topic starts with another broker, which spreads the leaders.
+            let start = self.state.topics.len();
+            self.assign(start, partitions, factor)?
         } else {
             if request.num_partitions != -1 || request.replication_factor != -1 {
                 return refuse(
@@ -57,7 +59,8 @@ impl ControllerEngine {
                 .map(|replicas| PartitionRegistration::new(replicas, usable));
             warn_of_ignored(&request.name, &configs);
             let topic = TopicState { id: request.id, configs, partitions: partitions.collect() };
-            self.store_partitions(&request.name, topic, 0);
+            let first_new = 0;
+            self.store_partitions(&request.name, topic, first_new);
         }
 
         Ok(created)
@@ -213,7 +216,8 @@ impl ControllerEngine {
         changes: Vec<ConfigChange>,
         validate_only: bool,
     ) -> Result<(), ControllerError> {
-        // Kafka checks the changes, the name and the values before it looks for the topic.
+        // Kafka checks the changes, the name and the values before it looks for the topic. The same
+        // order here gives a client the same error.
         let topic = self.state.topics.get(name);
         let configs = apply_config_changes(
             topic.map(|topic| topic.configs.clone()).unwrap_or_default(),
@@ -275,9 +279,9 @@ impl ControllerEngine {
     /// Distributes partitions over the registered brokers, starting with a different broker for
     /// each topic (Kafka: `StripedReplicaPlacer`).
     ///
-    /// A broker that is down, is shutting down or has a failed disk gets replicas only if the
-    /// others are too few. It is then last in their list, so that it is not the preferred leader,
-    /// and it joins the ISR when it is back.
+    /// A broker that is down, is shutting down or has a failed disk gets replicas only if there are
+    /// too few other brokers. It then comes last in the list of replicas, so that it is not the
+    /// preferred leader, and it joins the ISR when it is back.
     fn assign(
         &self,
         start: usize,
@@ -419,7 +423,8 @@ impl ControllerEngine {
     }
 }
 
-/// Returns each broker once, after moving the first one to the end `turn` times.
+/// Returns each broker once, starting at index `turn` and wrapping around. For example, turn 1 of
+/// the brokers 1, 2, 3 is 2, 3, 1.
 fn rotated(brokers: &[i32], turn: usize) -> impl Iterator<Item = i32> {
     let (front, back) = brokers.split_at(turn % brokers.len().max(1));
     back.iter().chain(front).copied()
@@ -532,7 +537,8 @@ fn edit_list(current: &str, op: ConfigOp, edit: &str) -> String {
         skipped.extend(list_items(edit));
     }
 
-    // Each item that is kept joins `skipped`, which removes duplicates.
+    // `insert` returns false for an item that is already in `skipped`. That filters out both the
+    // subtracted items and duplicates.
     list_items(current)
         .chain(list_items(edit))
         .filter(|item| skipped.insert(*item))

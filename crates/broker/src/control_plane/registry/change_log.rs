@@ -120,7 +120,8 @@ pub(super) fn replay(state: &mut RegistryState, log: &[u8]) -> Result<ChangeLogE
 
         let entry: ChangeLogEntry = serde_json::from_str(json).map_err(|_| number)?;
         match entry.version.saturating_sub(state.version) {
-            // The snapshot already has this change, so the log was not truncated after it.
+            // The snapshot already has this change: the last process wrote the snapshot, but did
+            // not get to truncate the log.
             0 => end = ChangeLogEnd::Interrupted,
             1 => {
                 state.version = entry.version;
@@ -128,6 +129,7 @@ pub(super) fn replay(state: &mut RegistryState, log: &[u8]) -> Result<ChangeLogE
                     apply(state, change).ok_or(number)?;
                 }
             }
+            // A transaction is missing before this one.
             _ => return Err(number),
         }
     }
@@ -135,6 +137,7 @@ pub(super) fn replay(state: &mut RegistryState, log: &[u8]) -> Result<ChangeLogE
     Ok(end)
 }
 
+/// Returns the JSON of a line. `None` if the line is incomplete or its checksum is wrong.
 fn checked_json(line: &[u8]) -> Option<&str> {
     let (crc, json) = str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
     let is_intact = u32::from_str_radix(crc, 16) == Ok(crc32c::crc32c(json.as_bytes()));

@@ -40,8 +40,8 @@ type ConfigListener = Arc<dyn Fn(Option<&str>) + Send + Sync>;
 
 /// The registry that the brokers of a process share, in place of ZooKeeper.
 ///
-/// Each method saves its change before it returns, and before watchers see the change. Methods with
-/// "Blocking" wait for the disk.
+/// Each method saves its change before it returns, and before watchers see the change. The methods
+/// that are marked "Blocking" wait for the disk.
 pub(crate) struct ClusterRegistry {
     /// Locked while the file is written.
     engine: Mutex<RegistryEngine>,
@@ -209,9 +209,9 @@ impl ClusterRegistry {
         })
     }
 
-    /// Extends all sessions if there was no heartbeat of any broker for half a session timeout.
-    /// Then the whole process was stopped, for example on a busy or sleeping machine, and its
-    /// brokers are not dead.
+    /// Extends all sessions if no broker has sent a heartbeat for half a session timeout. Such a
+    /// silence means that the whole process was suspended, for example on a busy or sleeping
+    /// machine, and not that all of its brokers have died.
     fn extend_sessions_after_stop(&self, engine: &mut RegistryEngine, now: Duration) {
         let before = std::mem::replace(&mut *self.last_heartbeat_at.lock(), now);
         let silence = now.saturating_sub(before);
@@ -294,8 +294,8 @@ impl ClusterRegistry {
         Ok(response)
     }
 
-    /// Creates SCRAM users, or replaces their passwords. It is slow, so call it only before the
-    /// brokers register. Blocking.
+    /// Creates SCRAM users, or replaces their passwords. Hashing the passwords is slow and would
+    /// delay heartbeats, so call this only before the brokers register. Blocking.
     pub(crate) fn set_passwords(&self, users: &[ScramUser]) -> Result<(), ClusterRegistryError> {
         if users.is_empty() {
             return Ok(());
@@ -345,8 +345,8 @@ impl ClusterRegistry {
         Ok(response?)
     }
 
-    /// Saves and publishes the changes of the engine. If they cannot be saved, it returns to
-    /// `before`.
+    /// Saves and publishes the changes of the engine. If they cannot be saved, the engine is rolled
+    /// back to `before`.
     fn commit(
         &self,
         engine: &mut RegistryEngine,
@@ -362,7 +362,8 @@ impl ClusterRegistry {
                 *engine = before;
                 return Err(error.into());
             }
-            // Set the state first, because watchers of the view read it.
+            // Publish the saved state before the view, because a watcher that the view wakes reads
+            // the state.
             self.configs.publish(state.version, Arc::clone(&state.cluster), &state.settings);
         }
 

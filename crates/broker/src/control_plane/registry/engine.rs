@@ -13,8 +13,8 @@ use crate::replica_manager::{IntactLogs, LeaderlessLogs};
 /// Number of producer ids that a broker gets at a time (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 const PRODUCER_ID_BLOCK: i64 = 1_000;
 
-/// How many broker epochs are reserved with one write to the disk, so that most registrations need
-/// none.
+/// How many broker epochs are reserved with one write to the disk, so that most registrations do
+/// not have to write.
 const BROKER_EPOCH_BLOCK: i64 = 1_000;
 
 /// Settings of the registry.
@@ -88,8 +88,8 @@ pub struct ControllerInfo {
     pub epoch: i32,
 }
 
-/// The live brokers and the controller. Watchers may miss intermediate states: a broker that died
-/// and returned has a new epoch.
+/// The live brokers and the controller. A watcher may miss intermediate states, such as the short
+/// absence of a broker. It can still tell that the broker has restarted, because its epoch is new.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RegistryView {
     /// The live brokers.
@@ -263,7 +263,8 @@ impl RegistryEngine {
         Ok(())
     }
 
-    /// Extends all sessions by `time`, in which the whole process was stopped.
+    /// Extends all sessions by `time`, to make up for a period in which the whole process was
+    /// suspended.
     pub(crate) fn extend_sessions(&mut self, time: Duration) {
         for session in self.sessions.values_mut() {
             session.expires_at = session.expires_at.saturating_add(time);

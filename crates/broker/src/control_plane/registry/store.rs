@@ -1,8 +1,8 @@
 //! [`RegistryStore`]: saves the state of the registry as a snapshot in JSON, a copy of it, and a
 //! log of the later changes.
 //!
-//! A change costs one append and one sync. A new snapshot replaces the log when the log has
-//! outgrown the old one, and when the end of the log may be damaged.
+//! A change costs one append and one sync. A new snapshot replaces the log when the log has become
+//! larger than the last snapshot, or when the end of the log may be damaged.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -30,8 +30,8 @@ const COPY_SUFFIX: &str = ".copy";
 /// The format of the snapshot.
 const VERSION: u32 = 2;
 
-/// The log may always grow to this size. Otherwise a small cluster would write a snapshot for
-/// nearly each change.
+/// The log may always grow to this size, even if the snapshot is smaller. Otherwise a small cluster
+/// would write a new snapshot for nearly every change.
 const MIN_LOG_LIMIT: usize = 256 * 1024;
 
 /// The files of the registry.
@@ -173,6 +173,7 @@ impl RegistryStore {
 
     /// Saves the next version of the state durably. If that fails, the old state is kept.
     pub(crate) fn save(&mut self, state: &RegistryState) -> Result<(), BrokerError> {
+        // `tail` stays `None` if the write fails, so the next change is saved as a snapshot.
         self.tail = match self.tail.take() {
             Some(tail) if tail.log_bytes < tail.snapshot_bytes.max(MIN_LOG_LIMIT) => {
                 let appended = self.reserve.write(|| self.append(&tail, state), is_disk_full);
@@ -189,6 +190,7 @@ impl RegistryStore {
             }
         };
 
+        // Restore the reserve, in case a write has freed it.
         if let Err(error) = self.reserve.allocate() {
             tracing::debug!(%error, "there is not enough disk space for the reserve");
         }
@@ -236,8 +238,8 @@ impl RegistryStore {
         Ok(content.len())
     }
 
-    /// Returns whether the log has this length now. If not, the next snapshot makes its lines
-    /// obsolete.
+    /// Truncates the change log, and returns whether that succeeded. After a failure, the next
+    /// change is saved as a snapshot, whose version makes the leftover lines obsolete.
     fn truncate_log(&self, length: u64) -> bool {
         let truncated = self.fs.open(&self.log, OpenMode::ReadWrite).and_then(|log| {
             log.truncate(length)?;
