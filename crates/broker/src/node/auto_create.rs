@@ -19,7 +19,7 @@ const VERSION: i16 = 7;
 
 /// Creates topics with the controller's default settings. Returns an error code for each.
 pub(crate) async fn create(broker: &BrokerContext, names: Vec<String>) -> Vec<(String, ErrorCode)> {
-    create_with(broker, names.iter().map(|name| wanted(broker, name)).collect()).await
+    create_with(broker, names.iter().map(|name| creatable_topic(broker, name)).collect()).await
 }
 
 /// Creates topics with their own settings.
@@ -58,7 +58,8 @@ async fn create_on_this_broker(
         configs: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
     });
 
-    let results = broker.controller.create_topics(wanted.collect(), false, TIMEOUT).await;
+    let validate_only = false;
+    let results = broker.controller.create_topics(wanted.collect(), validate_only, TIMEOUT).await;
     let code = |result: Result<_, crate::control_plane::controller::ControllerError>| {
         result.map_or_else(|error| error.code, |_created| ErrorCode::NONE)
     };
@@ -84,8 +85,8 @@ pub(crate) fn internal_replication_factor(broker: &BrokerContext, configured: i1
     let registered = i16::try_from(broker.registry.cluster_state().registered_brokers().count())
         .unwrap_or(i16::MAX);
 
-    // With fewer replicas than min.insync.replicas, commits would have too few copies. The creation
-    // then waits for more brokers.
+    // But the factor is not lowered below min.insync.replicas, because commits would then have too
+    // few copies. With fewer brokers than that, the creation fails until more have registered.
     let min_insync_replicas = broker
         .configs
         .broker_value("min.insync.replicas")
@@ -94,7 +95,9 @@ pub(crate) fn internal_replication_factor(broker: &BrokerContext, configured: i1
     configured.min(registered.max(needed)).max(1)
 }
 
-pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
+/// Returns the entry of CreateTopics for a topic: the controller's defaults for an ordinary topic,
+/// and its own settings for an internal one.
+pub(super) fn creatable_topic(broker: &BrokerContext, name: &str) -> CreatableTopic {
     let mut topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,
@@ -142,8 +145,8 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         transactions.state_log_min_isr
     };
 
-    // Raise a value that is too small. Kafka accepts such a value at startup, and then fails to
-    // create the topic.
+    // Raise a segment size below the minimum of 1 MiB. Kafka accepts such a value at startup, and
+    // then fails to create the topic.
     set("segment.bytes", &segment_bytes.max(1 << 20));
     if name != OFFSETS_TOPIC {
         set("min.insync.replicas", &min_isr.min(topic.replication_factor));

@@ -14,7 +14,7 @@ use super::{share_groups, transactions};
 use crate::replica_manager::{Replication, ReplicationDeps};
 use crate::tasks::{MAX_TIMEOUT, TaskSet, blocking};
 
-/// The tasks. They end on drop.
+/// The background tasks of a broker. They are aborted when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Background {
     tasks: Vec<JoinHandle<()>>,
@@ -41,6 +41,8 @@ impl Background {
             spawn_every(config.high_watermark_checkpoint_interval, |broker| {
                 broker.replica_manager.checkpoint_high_watermarks();
             }),
+            // As in Kafka, check twice per lag time, so that a follower leaves the ISR after at
+            // most 1.5 times that time.
             spawn_every(config.replica_lag_time_max / 2, |broker| {
                 broker.replica_manager.shrink_isrs();
             }),

@@ -15,8 +15,8 @@ use crate::metadata_cache::{MetadataSnapshot, NO_LEADER, PartitionMetadata};
 use crate::metrics::MetricsWriter;
 use crate::tasks::blocking;
 
-/// How long to wait for the groups' metrics. A coordinator answers only when its last records are
-/// replicated. The other metrics must not wait for that.
+/// How long to wait for the metrics of the groups. A coordinator answers only when its last records
+/// are replicated, and slow replication must not hold up the other metrics.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A type of group, with the metric that counts its groups by state.
@@ -80,6 +80,7 @@ impl BrokerContext {
         let id = self.config.node_id;
         let configs = self.configs.load();
 
+        // Count the led partitions by whether their ISR is below, at or above the minimum.
         let mut by_min_isr = BTreeMap::new();
         for topic in metadata.topics() {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
@@ -136,10 +137,11 @@ impl BrokerContext {
         );
 
         if is_controller {
-            let moved =
+            let not_on_preferred_leader =
                 count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
-            // The metadata keeps a leader with a failed disk if the controller cannot save a
-            // change, or if the broker is alone.
+            // The metadata may still name a leader whose disk has failed: if the controller cannot
+            // save the change, or if there is only one broker. Count those partitions as offline
+            // too.
             let has_failed_disk =
                 |id| view.brokers.get(&id).is_some_and(|broker| broker.log_dir_failed);
             let offline = count(metadata, |partition| {
@@ -156,7 +158,7 @@ impl BrokerContext {
                 .gauge("OfflinePartitionsCount", offline, "Partitions without a working leader.")
                 .gauge(
                     "PreferredReplicaImbalanceCount",
-                    moved,
+                    not_on_preferred_leader,
                     "Partitions whose first replica is not the leader.",
                 );
         }
@@ -185,10 +187,10 @@ impl BrokerContext {
     }
 }
 
-fn count(metadata: &MetadataSnapshot, counts: impl Fn(&PartitionMetadata) -> bool) -> usize {
+fn count(metadata: &MetadataSnapshot, is_counted: impl Fn(&PartitionMetadata) -> bool) -> usize {
     metadata
         .topics()
         .flat_map(|topic| topic.partitions())
-        .filter(|partition| counts(partition))
+        .filter(|partition| is_counted(partition))
         .count()
 }

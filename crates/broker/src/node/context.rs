@@ -47,7 +47,8 @@ pub(crate) struct BrokerContext {
     pub(crate) gate: TaskGate,
     pub(crate) faults: BrokerFaults,
     pub(crate) connector: BrokerConnector,
-    /// By the name of the listener in capitals. Locked during a change of the broker's settings.
+    /// The TLS and SASL settings of each listener, by its name in upper case. Locked during a
+    /// change of the broker's settings.
     pub(crate) listener_security: Mutex<BTreeMap<String, SharedListenerSecurity>>,
     pub(crate) metadata_cache: Arc<MetadataCache>,
     pub(crate) configs: SharedConfigs,
@@ -93,7 +94,8 @@ impl BrokerContext {
     pub(crate) async fn new_producer_id(&self) -> Result<i64, ErrorCode> {
         self.producer_ids.next(&self.controller, &self.gate).await.map_err(|error| {
             tracing::warn!(%error, "cannot allocate a producer id: the client tries again");
-            // Retriable. A storage error would not fit: the client would relate it to a partition.
+            // Clients retry this code. KAFKA_STORAGE_ERROR would mislead them, because they take it
+            // as the error of a partition.
             ErrorCode::COORDINATOR_NOT_AVAILABLE
         })
     }

@@ -57,7 +57,8 @@ pub(crate) async fn start_controlled_shutdown(broker: &BrokerContext) {
     }
 }
 
-/// Waits until this broker knows of a new controller, because a dead one does not respond.
+/// Waits until this broker knows of a new controller. A request to the old controller should then
+/// be given up, because a dead controller never responds.
 pub(crate) async fn wait_for_new_controller(broker: &BrokerContext) {
     let controller_id = || broker.metadata_cache.load().controller_id();
     let previous = controller_id();

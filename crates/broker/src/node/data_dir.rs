@@ -66,8 +66,9 @@ pub enum DataDirState {
 }
 
 impl DataDirState {
-    /// Checks the state of `dir`. The lock decides, because it ends with its process; the address
-    /// file may be outdated.
+    /// Checks the state of `dir`. Only the lock proves that a broker is running, because the
+    /// operating system releases it when the process ends. The address file may be left over from a
+    /// killed broker.
     ///
     /// # Errors
     /// If the lock file cannot be opened.
@@ -90,8 +91,8 @@ impl DataDirState {
         }
     }
 
-    /// Whether `dir` is missing, or no broker has used it. False if it cannot be read, so that the
-    /// start of a broker reports the cause.
+    /// Whether `dir` is missing, or no broker has used it. Returns false for a directory that
+    /// cannot be read, so that the caller goes on to start a broker, which reports the cause.
     pub fn is_unused(dir: &Path) -> bool {
         match std::fs::read_dir(dir) {
             Ok(_) => !has_mark(&RealFileSystem, dir),
@@ -149,7 +150,8 @@ impl DataDir {
             _ => BrokerError::io(path)(error),
         })?;
 
-        // `fs` may be in memory.
+        // Make a newly created directory private. `fs` may be an in-memory file system, so check on
+        // the real disk whether the directory has appeared.
         if !was_on_disk
             && path.exists()
             && let Err(error) = make_private(path)
@@ -161,7 +163,7 @@ impl DataDir {
             );
         }
 
-        let take = |lock_path: PathBuf| {
+        let try_lock = |lock_path: PathBuf| {
             fs.lock(&lock_path).map_err(|error| match error.kind() {
                 io::ErrorKind::WouldBlock => BrokerError::DataDirInUse {
                     dir: path.to_owned(),
@@ -175,13 +177,14 @@ impl DataDir {
                 _ => BrokerError::io(&lock_path)(error),
             })
         };
-        let lock = take(path.join(LOCK_FILE))?;
+        let lock = try_lock(path.join(LOCK_FILE))?;
 
         // If a broker of this process was dropped, its logs stay locked until the last write in
-        // progress is done.
+        // progress is done. So check that their lock is free too, and release it again for the log
+        // manager.
         let logs = path.join(LOGS);
         if fs.exists(&logs) {
-            drop(take(logs.join(milena_storage::LOCK_FILE))?);
+            drop(try_lock(logs.join(milena_storage::LOCK_FILE))?);
         }
 
         let dir = Self { fs: fs.clone(), path: path.to_owned(), _lock: lock };
@@ -219,8 +222,8 @@ impl DataDir {
     }
 }
 
-/// Keeps records and passwords from the other users of the machine, and out of a Git repository
-/// around the directory.
+/// Protects the records and passwords in a directory: other users of the machine cannot read them,
+/// and a Git repository around the directory ignores them.
 fn make_private(dir: &Path) -> io::Result<()> {
     crate::os::restrict_to_owner(dir).and(std::fs::write(dir.join(".gitignore"), "*\n"))
 }

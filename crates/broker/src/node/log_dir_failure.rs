@@ -17,7 +17,8 @@ use crate::tasks::blocking;
 /// First pause before checking a failed directory. It doubles up to the longest pause.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// The pauses start again from the first one if the directory has worked for this long.
+/// The pause is reset to [`FIRST_PAUSE`] if the directory has worked for this long since its last
+/// failure.
 const PAUSE_RESET_AFTER: Duration = Duration::from_secs(30);
 
 /// Takes a broker's partitions offline when its log directory fails, and online again when it works
@@ -66,7 +67,8 @@ impl LogDirFailureHandler {
                 let Ok(next) = blocking(move || try_to_bring_back(&broker, state)).await else {
                     return;
                 };
-                if next == OfflineDirState::Full && state != next {
+                let has_become_full = next == OfflineDirState::Full && state != next;
+                if has_become_full {
                     tracing::warn!(
                         dir,
                         "the disk is full: free some space, delete topics, or lower their retention"
@@ -120,6 +122,8 @@ fn try_to_bring_back(broker: &BrokerContext, state: OfflineDirState) -> OfflineD
         return state;
     }
 
+    // In the state `Full`, an earlier check has recovered the logs. They need no further recovery
+    // unless they have failed again.
     let is_recovered = state == OfflineDirState::Full
         && broker.replica_manager.logs().failures().failure().is_none();
     if !is_recovered && !recover(broker) {

@@ -35,14 +35,14 @@ impl Drop for Membership {
     }
 }
 
-/// Waits for a change of the registry. A broker in a black hole gets the change when the fault
-/// ends.
+/// Waits for a change of the registry. If an injected fault has made the broker unreachable, it
+/// gets the change only when the fault ends.
 async fn wait_for_change(
     view: &mut watch::Receiver<RegistryView>,
     host: &Host,
 ) -> Result<(), watch::error::RecvError> {
     view.changed().await?;
-    // Keep the change for the next call, in case this future is dropped before the black hole ends.
+    // Keep the change for the next call, in case this future is dropped before the fault ends.
     view.mark_changed();
     host.wait_until_reachable().await;
     Ok(())
@@ -57,8 +57,9 @@ pub(crate) struct RegistrySession {
 }
 
 impl RegistrySession {
-    /// Uses two loops: after the death of a broker, the controller may work for longer than the
-    /// session timeout, and must not delay the heartbeats.
+    /// Runs the heartbeats and the controller's work in separate loops. After the death of a
+    /// broker, the controller may be busy for longer than the session timeout, and that must not
+    /// delay the heartbeats.
     async fn run(self, view: watch::Receiver<RegistryView>, period: Duration) {
         let no_controller = Notify::new();
         tokio::select! {
@@ -72,6 +73,7 @@ impl RegistrySession {
         mut view: watch::Receiver<RegistryView>,
         no_controller: &Notify,
     ) {
+        // Apply the current view first, without waiting for a change.
         view.mark_changed();
         loop {
             let session = self.clone();
@@ -106,8 +108,8 @@ impl RegistrySession {
         }
     }
 
-    /// Passes the registry's state to the controller. Blocking. Call it one at a time, so that the
-    /// states are applied in order.
+    /// Passes the registry's state to the controller. Blocking. Calls must not overlap, or the
+    /// states could be applied out of order.
     pub(crate) fn apply_registry_view(&self, view: &RegistryView) {
         self.broker
             .controller
@@ -142,7 +144,8 @@ impl RegistrySession {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeartbeatOutcome {
     Done,
-    /// There is no controller. A failed election, for example because the registry's disk is full,
-    /// does not change the registry's state. So this broker must start another one.
+    /// There is no controller, so this broker must run for election again. Nothing else would make
+    /// it retry: a failed election, for example on a full disk, does not change the registry's
+    /// view, and so wakes no watcher.
     NoController,
 }

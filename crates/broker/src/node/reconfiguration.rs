@@ -46,20 +46,23 @@ impl BrokerContext {
         validate_only: bool,
     ) -> Result<(), ControllerError> {
         let listeners = self.listener_security.lock();
-        let named: BTreeSet<_> =
+        let changed_listeners: BTreeSet<_> =
             changes.iter().filter_map(|change| listener_of(&change.name)).collect();
-        if broker.is_none() && !named.is_empty() {
+        if broker.is_none() && !changed_listeners.is_empty() {
             return refuse(
                 ErrorCode::INVALID_REQUEST,
                 "The settings of a listener belong to one broker: name its id.",
             );
         }
 
-        // Files are read before the registry is locked, because heartbeats wait for that lock.
+        // First try the changes on a copy of the settings, and read the listeners' files. This
+        // happens before the registry is locked, because heartbeats wait for that lock.
         let next =
             self.edit_settings(&mut self.configs.load().settings.clone(), broker, changes)?;
         let mut opened = Vec::new();
-        for (name, security) in listeners.iter().filter(|(name, _)| named.contains(*name)) {
+        for (name, security) in
+            listeners.iter().filter(|(name, _)| changed_listeners.contains(*name))
+        {
             opened.push((security, open_listener(&next, name).map_err(invalid_request)?));
         }
 
@@ -67,9 +70,12 @@ impl BrokerContext {
             let saved = self
                 .registry
                 .alter_settings(|settings| self.edit_settings(settings, broker, changes));
-            saved.or_else(|error| {
+            // The outer error comes from the registry, the inner one from the validation.
+            let edited = saved.or_else(|error| {
                 refuse(ErrorCode::KAFKA_STORAGE_ERROR, format!("Cannot save the settings: {error}"))
-            })??;
+            })?;
+            edited?;
+
             for (security, next) in opened {
                 security.store(next);
             }

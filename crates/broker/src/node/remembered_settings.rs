@@ -1,6 +1,6 @@
 //! The settings that decide which data a broker keeps. The data directory stores them, so that a
-//! later start without them deletes nothing that an earlier one has kept. Kafka needs no such file:
-//! each start reads the same `server.properties`.
+//! start that omits these settings does not delete data that an earlier start was told to keep.
+//! Kafka needs no such file, because each start reads the same `server.properties`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,8 +24,8 @@ const KEEP_ALL: [(&str, &str); 3] = [
     ("offsets.retention.minutes", "2147483647"),
 ];
 
-/// The settings of one broker. Without [`RETENTION`], the file was lost, or moved away because it
-/// was damaged, and the missing settings are unknown.
+/// The remembered settings of one broker. If [`RETENTION`] is missing although there is data, the
+/// file was lost, or moved away because it was damaged. The missing settings are then unknown.
 type RememberedValues = BTreeMap<String, String>;
 
 /// Completes `configs` with the remembered settings, and saves the result. `has_data` is false in
@@ -96,7 +96,9 @@ fn merge(
     let defaults = BrokerConfig::new("");
     for name in remembered_names() {
         let current = config.get(name);
-        if config.explicit_settings.contains(name) || current != defaults.get(name) {
+        let is_chosen_by_caller =
+            config.explicit_settings.contains(name) || current != defaults.get(name);
+        if is_chosen_by_caller {
             values.extend(current.map(|value| (name.to_owned(), nearest_valid(name, value))));
         } else if let Some(value) = values.get(name)
             && Some(value) != current.as_ref()
@@ -106,20 +108,23 @@ fn merge(
         }
     }
 
+    // The settings of earlier starts are unknown, so delete nothing. `KEEP_ALL` is not saved, so
+    // the warning is repeated until the user sets the retention.
     if has_data && !values.contains_key(RETENTION) {
         let mut unknown = KEEP_ALL.iter().filter(|(name, _)| !values.contains_key(*name));
         return unknown.try_for_each(|(name, value)| config.set(name, value));
     }
 
-    // The defaults are saved too, because a later version may have others.
+    // The defaults are saved too, because a later version of Milena may have different defaults.
     for name in remembered_names() {
         values.entry(name.to_owned()).or_insert_with(|| defaults.get(name).unwrap_or_default());
     }
     Ok(())
 }
 
-/// Returns the closest value that the setting accepts. A field can hold a value that its setting
-/// does not accept, such as `Duration::ZERO` or `Duration::MAX`.
+/// Returns the closest value that the setting accepts, so that the next start can read it back. A
+/// program can put a value into a field of [`BrokerConfig`] that the setting rejects, such as
+/// `Duration::ZERO` or `Duration::MAX`.
 fn nearest_valid(name: &str, value: String) -> String {
     match value.parse::<i128>() {
         Ok(number) if BrokerConfig::new("").set(name, &value).is_err() => {

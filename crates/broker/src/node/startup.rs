@@ -60,7 +60,8 @@ pub(crate) fn create_context(
 ) -> Result<BrokerContext, BrokerError> {
     let clock = faults.machine.clock.clone();
     let mut disk_reserve = DiskReserve::new(data_dir.file_system().clone(), data_dir.path());
-    // The startup must write files, even if the disk is full.
+    // The startup must write files even if the disk is full, so free the reserve. It is allocated
+    // again at the end.
     disk_reserve.free();
 
     let registry = match cluster {
@@ -157,6 +158,7 @@ pub(crate) fn create_context(
         fence: MarkerFence::default(),
     };
 
+    // If there is no room for the reserve, the broker starts with a failed log directory.
     if let Err(error) = disk_reserve.allocate() {
         replica_manager.logs().fail(&error);
         // Go offline now, because the first request could arrive before the failure handler has

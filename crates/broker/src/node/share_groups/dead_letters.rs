@@ -149,7 +149,7 @@ impl DeadLetterQueue<'_> {
 
         let exists = broker.configs.load().cluster.topics.contains_key(topic);
         if !exists && setting(AUTO_CREATE).eq_ignore_ascii_case("true") {
-            let mut wanted = auto_create::wanted(broker, topic);
+            let mut wanted = auto_create::creatable_topic(broker, topic);
             wanted.configs.push(CreatableTopicConfig {
                 name: TOPIC_ENABLE.to_owned(),
                 value: Some(true.to_string()),
@@ -163,8 +163,8 @@ impl DeadLetterQueue<'_> {
         }
     }
 
-    /// Repeats the write while the topic is unavailable, because the group never delivers these
-    /// records again.
+    /// Writes a batch to the dead-letter topic. Retries for as long as the topic is unavailable,
+    /// because the group never delivers these records again, so they would be lost.
     async fn send(&self, batch: BatchBuilder) -> Result<(), String> {
         let Self { broker, share, topic } = *self;
         let records = Bytes::from(batch.seal(Seal::default()));
@@ -178,6 +178,8 @@ impl DeadLetterQueue<'_> {
                 continue;
             }
 
+            // A whole round of retries has failed. Before the next one, check that the copy is
+            // still this broker's job and still wanted.
             share
                 .check()
                 .map_err(|code| format!("{code}: the next leader of the partition copies them"))?;
@@ -206,6 +208,7 @@ impl DeadLetterQueue<'_> {
         let wait = broker.shares.config.write_timeout;
         let partitions =
             snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
+        // All dead letters of one source partition go to the same partition.
         let index = share.key.partition % partitions.unwrap_or(0).max(1);
         let leader = snapshot.leader(topic, index).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
 
@@ -268,7 +271,10 @@ async fn find_record(
     if rest.back().is_none_or(|last| last.offset < offset) {
         let log = Arc::clone(log);
         let read = blocking(move || {
-            let data = log.reader().read(offset, 0, offset + 1, true).ok()?;
+            // Read only the batch that contains the offset.
+            let max_bytes = 0;
+            let min_one_message = true;
+            let data = log.reader().read(offset, max_bytes, offset + 1, min_one_message).ok()?;
             let batch = RecordBatches::new(data.records).next()?.ok()?;
             Some(batch.records(MAX_BATCH_INFLATED).ok()?.map_while(Result::ok).collect())
         });

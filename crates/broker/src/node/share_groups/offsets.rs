@@ -54,13 +54,12 @@ async fn send_change(
         result?;
     }
 
-    // State epoch 0 never replaces a state.
-    let first = change.initialized.iter().map(|key| {
+    // Initialize the new partitions with state epoch 0, which never replaces an existing state.
+    let first_states = change.initialized.iter().map(|key| {
         let start_offset = if change.added.contains(key) { 0 } else { NO_START_OFFSET };
         (*key, InitialState { state_epoch: 0, start_offset, ..Default::default() })
     });
-    let first: BTreeMap<_, _> = first.collect();
-    initialize(persister, first).await?;
+    initialize(persister, first_states.collect()).await?;
 
     // An altered start offset must replace the saved state, so it gets the next state epoch.
     let altered = with_input(change.start_offsets.keys(), Default::default());
@@ -88,6 +87,7 @@ async fn initialize(
     Ok(())
 }
 
+/// Pairs each partition with a copy of `input`, as [`StatePersister::call`] expects.
 fn with_input<'a, T: Clone>(
     keys: impl IntoIterator<Item = &'a TopicIdPartition>,
     input: T,
@@ -124,6 +124,7 @@ pub(crate) async fn describe_offsets(
         .filter(|(_, summary)| *summary != Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let described = existing.map(|(key, summary)| {
         let summary = summary?;
+        // Records after the start offset whose delivery is complete do not count as lag.
         let complete = summary.start_offset.saturating_add(summary.delivery_complete_count.into());
         let lag = match ends.get(&key) {
             Some(end) if summary.start_offset != NO_START_OFFSET => (end - complete).max(0),
@@ -143,7 +144,8 @@ pub(crate) async fn describe_offsets(
     described.collect()
 }
 
-/// Asks the leaders. Partitions whose leader does not answer are left out.
+/// Asks the leaders for the high watermarks of partitions. Partitions whose leader does not answer
+/// are left out.
 async fn high_watermarks(
     broker: &BrokerContext,
     partitions: &BTreeSet<TopicIdPartition>,

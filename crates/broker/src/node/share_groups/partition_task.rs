@@ -1,5 +1,5 @@
-//! [`SharePartitionTask`]: loads a share partition, saves its changes, ends its locks and copies
-//! its dead letters.
+//! [`SharePartitionTask`]: loads a share partition, saves its changes, expires its locks and
+//! copies its dead letters.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -23,7 +23,8 @@ use crate::node::share_partition::{InFlightRecords, ShareAttachment, SharePartit
 use crate::replica_manager::Partition;
 use crate::tasks::blocking;
 
-/// Attaches a session to a share partition, and loads that if it is not in memory.
+/// Attaches a session to a share partition. If the share partition is not in memory yet, starts the
+/// task that loads it.
 pub(crate) fn attach(
     broker: &Arc<BrokerContext>,
     group_id: &str,
@@ -67,18 +68,20 @@ impl SharePartitionTask {
         self.broker.shares.settings(&self.share.key.group_id)
     }
 
-    /// Ends when the partition is unused and saved. The first write also saves a new start offset,
+    /// Loads the state, then saves each change until no session uses the partition and everything
+    /// is saved. If share.auto.offset.reset has chosen the start offset, the first write saves it,
     /// before any record is delivered.
     async fn load_and_save(&self) -> Result<(), ErrorCode> {
         let share = &self.share;
         let state_epoch = self.load().await?;
 
         loop {
-            let needs_write = share.wait_for(|state| {
+            let needs_write_or_is_unused = share.wait_for(|state| {
                 let needs_write = state.needs_write();
                 (needs_write || state.is_unused()).then_some(needs_write)
             });
-            if !needs_write.await && self.broker.shares.try_remove(share) {
+            let is_unused = !needs_write_or_is_unused.await;
+            if is_unused && self.broker.shares.try_remove(share) {
                 return Ok(());
             }
 
@@ -127,7 +130,9 @@ impl SharePartitionTask {
                 return Ok(saved.state_epoch);
             }
 
-            // After an unclean election, new records get offsets that the group has finished.
+            // The log has lost records, for example in an unclean election. New records will reuse
+            // offsets that the saved state marks as delivered, so the group would skip them.
+            // Replace the state, and load it again.
             tracing::warn!(
                 share_partition = %self.share.key,
                 saved_end,
@@ -192,7 +197,8 @@ impl SharePartitionTask {
             )
             .await;
             match results.pop_first() {
-                // Deliver no more records while their acknowledgements cannot be saved.
+                // Pause the fetches while acknowledgements cannot be saved: they wait until the
+                // next successful write sets `confirmed_attachments` again.
                 None | Some((_, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))) => {
                     self.share.update(|state| state.confirmed_attachments = 0);
                 }
@@ -204,10 +210,11 @@ impl SharePartitionTask {
     async fn expire_locks(&self) -> Infallible {
         loop {
             let at = self.share.wait_for(|state| state.records.next_expiry()).await;
-            let moved = self
+            let expiry_changed = self
                 .share
                 .wait_for(|state| (state.records.next_expiry() != Some(at)).then_some(()));
-            if timeout_at(at, moved).await.is_err() {
+            let is_due = timeout_at(at, expiry_changed).await.is_err();
+            if is_due {
                 self.share
                     .update(|state| state.records.expire_locks(Instant::now(), &self.settings()));
             }

@@ -30,7 +30,8 @@ impl RetrySchedule {
         Self { started_at: Instant::now() }
     }
 
-    /// Waits for the next try. Returns false if the time is over.
+    /// Waits before the next attempt. Returns false if [`RETRY_TIMEOUT`] has passed. Each pause is
+    /// as long as the time since the first attempt, so the backoff doubles up to its maximum.
     pub(super) async fn wait(&self) -> bool {
         sleep(self.started_at.elapsed().clamp(MIN_BACKOFF, MAX_BACKOFF)).await;
         self.started_at.elapsed() < RETRY_TIMEOUT
@@ -43,8 +44,9 @@ pub(super) struct StatePersister<'a> {
 }
 
 impl StatePersister<'_> {
-    /// Returns a result for each partition. It is COORDINATOR_NOT_AVAILABLE if the tries ran out;
-    /// the request may then still take effect.
+    /// Sends a request with retries, and returns a result for each partition. The result is
+    /// COORDINATOR_NOT_AVAILABLE if the retries are exhausted. In that case the request may still
+    /// take effect.
     pub(super) async fn call<R: StateOperation>(
         &self,
         mut parts: BTreeMap<TopicIdPartition, R::Input>,

@@ -45,20 +45,22 @@ async fn prune(
 ) -> Result<i64, ErrorCode> {
     let replaced_end = log.reader().log_end_offset();
     let mut pruned_end = replaced_end;
-    let mut last = None;
+    let mut last_key = None;
 
+    // Each operation writes the snapshots of some states, and the next one continues after the last
+    // key.
     loop {
         let written = broker.share_coordinator.submit(
             log.name().partition,
             OperationKey::All,
             |context, to| {
-                snapshot_after(context, to, last);
+                snapshot_after(context, to, last_key);
             },
         );
         let mut keys = written.await.receive().await?;
         pruned_end += keys.len() as i64;
-        last = keys.pop();
-        if last.is_none() {
+        last_key = keys.pop();
+        if last_key.is_none() {
             break;
         }
     }

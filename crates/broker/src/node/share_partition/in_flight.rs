@@ -49,8 +49,8 @@ enum RecordState {
 pub(crate) struct AcknowledgedRanges(Vec<(Range<i64>, i8)>);
 
 impl AcknowledgedRanges {
-    /// Reads batches. Each has its first and last offset, and one type for all offsets or one for
-    /// each.
+    /// Parses the acknowledgement batches of a request. A batch has its first and last offset, and
+    /// either one type for all of its offsets or one type for each.
     pub(crate) fn parse<'a>(
         batches: impl Iterator<Item = (i64, i64, &'a [i8])>,
         may_renew: bool,
@@ -61,7 +61,10 @@ impl AcknowledgedRanges {
         let mut total = 0;
 
         for (first, last, types) in batches {
-            let is_valid = (next..=last).contains(&first)
+            // The order of the checks matters: the first two keep `last - first + 1` from
+            // overflowing.
+            let is_ascending = (next..=last).contains(&first);
+            let is_valid = is_ascending
                 && last < i64::MAX
                 && [1, last - first + 1].contains(&(types.len() as i64))
                 && types.iter().all(|kind| known.contains(kind));
@@ -69,11 +72,14 @@ impl AcknowledgedRanges {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
 
+            // A session can never hold more locks than this, so some of these records are not
+            // locked.
             total += last - first + 1;
             if total > MAX_LOCKS {
                 return Err(ErrorCode::INVALID_RECORD_STATE);
             }
 
+            // Consecutive offsets with the same type become one range.
             next = first;
             for run in types.chunk_by(PartialEq::eq) {
                 let end = if types.len() == 1 { last + 1 } else { next + run.len() as i64 };
@@ -190,7 +196,9 @@ impl InFlightRecords {
 
         for (offsets, _) in self.available(0..end.min(self.window_end(settings))) {
             let records = missing.min(offsets.end - offsets.start);
-            fetched.get_or_insert(offsets.clone()).end = offsets.start + records;
+            // The range begins at the first available record, and is extended over each later part.
+            let range = fetched.get_or_insert(offsets.clone());
+            range.end = offsets.start + records;
             missing -= records;
             if missing == 0 {
                 break;
@@ -282,7 +290,7 @@ impl InFlightRecords {
         self.expire_locks(now, settings);
 
         let mut changes = Vec::new();
-        // As in Kafka, records that the whole group has passed are ignored, so a late or repeated
+        // As in Kafka, records below the start offset are ignored, so a late or repeated
         // acknowledgement of them succeeds.
         for (offsets, kind) in
             ranges.0.iter().filter(|(offsets, _)| offsets.end > self.start_offset)
@@ -297,7 +305,10 @@ impl InFlightRecords {
                     GAP => RecordState::Archived,
                     ACCEPT => RecordState::Acknowledged,
                     RELEASE => RecordState::released(count, settings),
-                    REJECT => RecordState::failed(true, settings),
+                    REJECT => {
+                        let is_rejected = true;
+                        RecordState::failed(is_rejected, settings)
+                    }
                     // `parse` has left RENEW as the only other type.
                     _ if settings.can_renew => {
                         RecordState::Acquired { owner, until: now + settings.lock_duration }
@@ -364,6 +375,7 @@ impl InFlightRecords {
         self.records.set(offsets.clone(), (state, count));
 
         let state = match state {
+            // Locks are not saved: after a change of the leader, the records are available again.
             RecordState::Acquired { until, .. } => {
                 self.next_expiry = Some(self.next_expiry.map_or(until, |next| next.min(until)));
                 return;
@@ -400,7 +412,8 @@ impl RecordState {
         if count < settings.delivery_limit {
             Self::Available
         } else {
-            Self::failed(false, settings)
+            let is_rejected = false;
+            Self::failed(is_rejected, settings)
         }
     }
 
@@ -431,7 +444,9 @@ pub(super) fn suspect_limit(batch_records: i64, count: i16, delivery_limit: i16)
         return None;
     }
 
-    // The limit begins when half of the deliveries have failed, and halves with each further one.
+    // The limit begins when half of the deliveries have failed, and halves with each further
+    // failure. With a delivery limit of 10, a batch of 100 records is delivered 50 at a time after
+    // 5 failures, 25 at a time after 6, and singly after 9.
     let failures_past_half = u32::try_from(count.saturating_sub((delivery_limit + 1) / 2)).ok()?;
     let is_last_delivery = count >= delivery_limit - 1;
     if is_last_delivery {

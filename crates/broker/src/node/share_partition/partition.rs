@@ -20,8 +20,8 @@ pub(crate) struct SharePartition {
     pub(crate) log: Arc<Partition>,
     /// The epoch in which this broker became the leader.
     pub(crate) leader_epoch: i32,
-    /// Held from reading the log to locking its records, so that two fetches do not read the same
-    /// ones.
+    /// A fetch holds this from reading the log until it has locked the records, so that two fetches
+    /// do not read the same records.
     pub(super) fetch_lock: tokio::sync::Mutex<()>,
     state: Mutex<SharePartitionState>,
     /// Wakes the partition's task, and acknowledgements that wait for its write.
@@ -37,11 +37,12 @@ pub(crate) struct SharePartitionState {
     /// The version of `records` that the share coordinator has replicated.
     pub(crate) saved_version: u64,
     pub(crate) sessions: usize,
-    /// How many times sessions have attached. The group may have been empty before each time, so
-    /// its offsets may have been altered.
+    /// How many times a session has attached. Before each attachment, the group may have been
+    /// empty, and an administrator may have altered its offsets. So this state may be outdated
+    /// until the share coordinator has accepted another write.
     pub(crate) attachments: u64,
-    /// The value of `attachments` before the share coordinator last confirmed this state. Fetches
-    /// wait while it is lower.
+    /// The value of `attachments` at the start of the last write that the share coordinator
+    /// accepted. Fetches wait while it is lower than `attachments`.
     pub(crate) confirmed_attachments: u64,
     /// Why this state is no longer valid.
     pub(crate) error: Option<ErrorCode>,
@@ -122,7 +123,8 @@ impl SharePartition {
     }
 }
 
-/// A session's use of a share partition. The partition stays in memory while it has any.
+/// A session's use of a share partition. The partition stays in memory as long as any session is
+/// attached.
 #[derive(Debug)]
 pub(crate) struct ShareAttachment(pub(crate) Arc<SharePartition>);
 

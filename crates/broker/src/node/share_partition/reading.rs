@@ -28,12 +28,13 @@ const SMALL_READ_BYTES: u64 = 128 * 1024;
 pub(crate) enum ShareRead {
     /// Whole batches, and the records in them that were locked.
     Acquired(Bytes, Vec<AcquiredRecords>),
-    /// The records were skipped, or another fetch has locked them. There may be more.
+    /// The records were skipped, or another fetch has locked them. The caller should try again,
+    /// because there may be further records.
     Again,
     Nothing,
 }
 
-/// The limits of a fetch. They fall with each partition that it reads.
+/// Reads for one fetch. Its limits decrease with each partition that it reads.
 pub(crate) struct ShareReader<'a> {
     pub(crate) session: &'a ShareSession,
     pub(crate) settings: &'a ShareGroupSettings,
@@ -69,6 +70,7 @@ impl ShareReader<'_> {
             // truncated during the read.
             share.check()?;
             let (data, aborted) = read?;
+            // Retention or compaction has removed the first records.
             if data.first_offset > wanted.start {
                 share.update(|state| state.records.skip(wanted.start..data.first_offset));
                 return Ok(ShareRead::Again);
@@ -82,8 +84,9 @@ impl ShareReader<'_> {
                 return Ok(ShareRead::Nothing);
             }
 
-            // The first batch of a response may exceed the limits (KIP-74). Hold nothing while
-            // waiting for its memory.
+            // The first batch is larger than the reserved memory, but the first batch of a response
+            // may exceed the limits (KIP-74). Release the lock and the reservation before waiting
+            // for more memory, or two fetches could wait for each other.
             drop((fetching, memory));
             reserved = Some(self.memory.reserve(data.first_batch_bytes).await);
         }
@@ -137,6 +140,7 @@ impl ShareReader<'_> {
             return if self.limit.has_records { ShareRead::Nothing } else { ShareRead::Again };
         };
 
+        // Return only the batches from the first locked record to the last one.
         let before = headers.iter().take_while(|batch| batch.last_offset() < first.first_offset);
         let through = headers.iter().take_while(|batch| batch.base_offset <= last.last_offset);
         let bytes: Range<usize> = before.map(BatchHeader::size_in_bytes).sum()
@@ -148,7 +152,10 @@ impl ShareReader<'_> {
             .map(|records| records.last_offset - records.first_offset + 1)
             .sum::<i64>();
         self.limit.has_records = true;
-        if suspect_limit(1, first.delivery_count - 1, self.settings.delivery_limit).is_some() {
+        let failed_deliveries = first.delivery_count - 1;
+        let is_suspect =
+            suspect_limit(1, failed_deliveries, self.settings.delivery_limit).is_some();
+        if is_suspect {
             // A record that crashes its consumer must not use up the delivery attempts of records
             // in other partitions either.
             self.limit.max_records = 0;
@@ -183,14 +190,21 @@ async fn read_log(
         .is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
 
     let read = move || -> milena_storage::Result<_> {
+        // The caller handles a first batch that exceeds `max_bytes`, because it must reserve memory
+        // for it.
+        let min_one_message = false;
+
+        // Retention has removed the first offsets. An empty read tells the caller where the log
+        // starts.
         let start = log.log_start_offset();
         if wanted.start < start {
-            return Ok((log.read(start, 0, start, false)?, Vec::new()));
+            return Ok((log.read(start, 0, start, min_one_message)?, Vec::new()));
         }
 
-        let mut data = log.read(wanted.start, max_bytes, wanted.end, false)?;
+        let mut data = log.read(wanted.start, max_bytes, wanted.end, min_one_message)?;
         if data.first_batch_bytes == 0 {
-            data = log.read(wanted.start, 0, readable_end, false)?;
+            // Compaction has removed all wanted offsets. Find the next batch without reading it.
+            data = log.read(wanted.start, 0, readable_end, min_one_message)?;
         }
 
         let aborted = if is_read_committed {

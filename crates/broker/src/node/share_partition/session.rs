@@ -120,7 +120,8 @@ impl ShareSession {
         self.partitions.lock().mark_due(&changed);
     }
 
-    /// Returns the number of fetched partitions.
+    /// Adds partitions to the session and removes others. Returns the number of partitions that it
+    /// then fetches.
     pub(crate) fn update_partitions(
         &self,
         added: impl Iterator<Item = TopicIdPartition>,
@@ -133,6 +134,8 @@ impl ShareSession {
             partitions.forgotten.remove(&key);
         }
 
+        // Check the partitions that were forgotten earlier again too, because the member may no
+        // longer have locks in them.
         for key in forgotten.chain(std::mem::take(&mut partitions.forgotten)) {
             partitions.fetched.remove(&key);
             partitions.due.remove(&key);
@@ -161,7 +164,8 @@ impl ShareSession {
             .collect()
     }
 
-    /// Returns a partition if it has records to deliver. Otherwise it is not due until it changes.
+    /// Returns a share partition if it has records to deliver. If it has none, fetches skip it
+    /// until it changes.
     pub(crate) fn poll_partition(
         &self,
         key: TopicIdPartition,
@@ -177,7 +181,8 @@ impl ShareSession {
             && let Err(error) = attached.share.0.check()
         {
             partitions.detach(&key);
-            // After its offsets were altered, the partition is just loaded again.
+            // FENCED_STATE_EPOCH means that the group's offsets were altered. The client need not
+            // know: the partition is loaded again below.
             if error != ErrorCode::FENCED_STATE_EPOCH {
                 return Err(error);
             }
@@ -195,7 +200,8 @@ impl ShareSession {
         }
 
         let share = Arc::clone(&partitions.attached[&key].share.0);
-        // The load may have failed before the registration.
+        // The load of the share partition may have failed before the waiter was registered. No
+        // wake-up would report that, so check here.
         share.check()?;
         if share.next_fetch(1, settings).is_none() {
             partitions.due.remove(&key);

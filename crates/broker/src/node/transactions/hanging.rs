@@ -20,8 +20,9 @@ struct OpenTransaction {
     first_offset: i64,
 }
 
-/// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps,
-/// because producers choose them.
+/// Checks the open transactions once in each transaction.max.timeout.ms. A transaction is suspect
+/// if two checks in a row find it open. Record timestamps cannot tell its age, because producers
+/// choose them.
 pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
     let mut open = BTreeSet::new();
     let mut reported = BTreeSet::new();
@@ -65,6 +66,7 @@ pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
 async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> {
     let mut open = BTreeSet::new();
     for partition in broker.replica_manager.partitions() {
+        // No transaction is holding back the consumers of this partition.
         if partition.last_stable_offset() == partition.high_watermark() {
             continue;
         }
@@ -87,7 +89,8 @@ async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> 
     open
 }
 
-/// Whether a coordinator will end the transaction. None if one of them is not available.
+/// Whether any coordinator knows the transaction, and so will end it. All coordinators are asked,
+/// because the log does not have the transactional id. `None` if a coordinator is not available.
 async fn is_known(broker: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
     let snapshot = broker.metadata_cache.snapshot();
     let Some(topic) = snapshot.topic(TRANSACTION_STATE_TOPIC) else { return Some(false) };

@@ -26,15 +26,16 @@ const MAX_BACKOFF: Duration = Duration::from_millis(200);
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transaction whose markers take longer than this is logged once.
 const WARN_AFTER: Duration = Duration::from_secs(30);
-/// The results after which a marker is not sent again. The error in this list means that the
-/// partition has a later epoch of the producer. TRANSACTION_COORDINATOR_FENCED does not show that
-/// the marker is there.
+/// The results after which a marker is not sent again. INVALID_PRODUCER_EPOCH means that the
+/// partition already has a later epoch of the producer. TRANSACTION_COORDINATOR_FENCED is not in
+/// the list, because it does not prove that the marker was written.
 const FINAL_RESULTS: [ErrorCode; 2] = [ErrorCode::NONE, ErrorCode::INVALID_PRODUCER_EPOCH];
 
 /// Runs a task for each transaction that needs markers. Dropping the future ends all of them.
 pub(crate) async fn send_markers(broker: Arc<BrokerContext>) {
     let mut tasks = JoinSet::new();
     while let Some(decided) = broker.transactions.next_decided().await {
+        // Remove the finished tasks, so that the set does not grow.
         while tasks.try_join_next().is_some() {}
         tasks.spawn(broker.gate.guard(complete_transaction(Arc::clone(&broker), decided)));
     }
@@ -46,8 +47,8 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
 
     loop {
-        // The response waits for the replication of the decision. Before that, the next coordinator
-        // could decide differently.
+        // `pending_markers` responds only when the decision is replicated. No marker may be sent
+        // before that, because the next coordinator could decide differently.
         match broker.transactions.pending_markers(&decided).await.receive().await {
             Ok((marker, partitions)) => {
                 let missing = partitions.difference(&written).cloned().collect();
@@ -154,7 +155,7 @@ async fn send_to_leader(
 }
 
 /// Appends a marker to partitions that this broker leads, and waits for its replication. `sender`
-/// is the client id of another broker.
+/// is the client id of the coordinator's broker, or `None` if the coordinator is on this broker.
 pub(crate) async fn write_markers(
     broker: &BrokerContext,
     marker: TxnMarker,
@@ -164,6 +165,8 @@ pub(crate) async fn write_markers(
     // Append all markers before waiting for any, so that they are replicated at the same time.
     let mut appended = Vec::with_capacity(partitions.len());
     for name in partitions {
+        // Refuse a request that arrives after its own retry: its marker could end the producer's
+        // next transaction.
         let is_current =
             sender.is_none_or(|sender| broker.transaction_channels.fence.admit(sender));
         let replication = if is_current {
@@ -195,6 +198,8 @@ async fn append_marker(
     let partition = partition
         .map_err(|code| broker.missing_replica_error(&name.topic, name.partition, code))?;
 
+    // For this topic, the group coordinator writes the marker, because it must also apply or
+    // discard the transaction's offsets.
     if name.topic == OFFSETS_TOPIC {
         partition.check_leader(-1)?;
         return Ok(Box::pin(broker.groups.write_marker(name.partition, marker).await.receive()));

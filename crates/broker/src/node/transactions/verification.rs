@@ -20,7 +20,8 @@ use crate::node::context::BrokerContext;
 use crate::replica_manager::{Partition, error_code};
 
 const VERSION: i16 = 5;
-/// The markers of the previous transaction usually take about this long.
+/// The first pause before a retry. A retry usually waits for the markers of the previous
+/// transaction, which take about this long.
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 
 /// For each partition, the condition for its append, or the error. An unreachable coordinator is
@@ -55,6 +56,8 @@ impl Verification<'_> {
         let mut unverified = BTreeSet::new();
 
         for (partition, sequence) in batches {
+            // With transaction version 2, each transaction has a new epoch, so its sequence numbers
+            // start at 0.
             let first_sequence = if is_v2 { 0 } else { sequence };
             let guard = partition.with_leader_log(move |log| {
                 log.begin_verification(producer.id, producer.epoch, first_sequence)
@@ -66,8 +69,9 @@ impl Verification<'_> {
                     unverified.insert(partition.name().clone());
                 }
                 // With version 2, the previous transaction's marker may arrive during the
-                // verification. That is safe: after the marker of the batch's own transaction, the
-                // log refuses the batch for its epoch.
+                // verification, and need not fail the append. A marker of the batch's own
+                // transaction cannot slip through this way: it bumps the epoch, so the log refuses
+                // the batch.
                 Some(if is_v2 && guard.needs_coordinator {
                     TransactionCheck::KnowsMarkersSince(guard)
                 } else {
@@ -105,8 +109,8 @@ impl Verification<'_> {
             let error = match self.ask_coordinator(partitions).await {
                 Err(ErrorCode::PRODUCER_FENCED) => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
                 Err(error @ ErrorCode::CONCURRENT_TRANSACTIONS) if self.adds_partitions => error,
-                // The producer had to add the partition first, so the batch belongs to the
-                // transaction that is ending.
+                // This producer adds its partitions itself before it sends a batch. So the batch
+                // belongs to the transaction that is ending, and waiting would not help.
                 Err(ErrorCode::CONCURRENT_TRANSACTIONS) => {
                     return Err(ErrorCode::TRANSACTION_ABORTABLE);
                 }
