@@ -8,7 +8,8 @@ use tokio::time::Instant;
 /// A write slower than this counts as slow. It normally takes microseconds, unless the operating
 /// system makes it wait for the disk: too many dirty pages, or a stuck file system journal.
 const SLOW_WRITE_MS: u64 = 20;
-/// After a slow write, the following writes use blocking threads for this many times its duration.
+/// After a slow write, the following writes use blocking threads for this many times its duration:
+/// for 5 s after a write of 100 ms.
 const PAUSE_FACTOR: u64 = 50;
 
 /// Decides from the duration of the last writes whether this broker may write on threads that serve
@@ -39,7 +40,8 @@ impl DiskWriteMonitor {
         !self.faults.is_slow() && self.is_fast_at(|| self.now())
     }
 
-    /// Takes the clock as a function: most calls do not need it.
+    /// `now` is a function, so that the clock is read only if a write is in progress or has been
+    /// slow.
     fn is_fast_at(&self, now: impl Fn() -> u64) -> bool {
         let since = self.writing_since.load(Ordering::Relaxed);
         let slow_until = self.slow_until.load(Ordering::Relaxed);
@@ -70,7 +72,7 @@ impl DiskWriteMonitor {
         }
     }
 
-    /// Milliseconds since `created`, never 0.
+    /// Milliseconds since `created`, plus one, because 0 stands for "none" in the fields.
     fn now(&self) -> u64 {
         u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX / 2) + 1
     }

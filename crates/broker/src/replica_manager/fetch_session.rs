@@ -47,8 +47,8 @@ pub(crate) struct FetchSessionCache {
     sessions: HashMap<i32, FetchSession>,
     /// Sum of all [`FetchSession::bytes`].
     bytes: usize,
-    /// Partitions of closed sessions. They are dropped without the cache's lock, because that takes
-    /// one lock for each partition.
+    /// Partitions of closed sessions. [`drop_ended`] drops them after the cache's lock is released,
+    /// because unregistering the waiter takes one lock for each partition.
     ended: Vec<CachedPartitions>,
     hasher: RandomState,
 }
@@ -77,8 +77,8 @@ pub(crate) struct FetchClient {
 
 /// A fetch request, within a session or without one (Kafka: `FetchContext`).
 ///
-/// Dropped before [`finish`](Self::finish), it closes the session: the client is gone and got no
-/// response.
+/// If it is dropped without [`finish`](Self::finish), the session is closed, because the client has
+/// got no response.
 #[derive(Debug)]
 pub(crate) struct FetchContext {
     sessions: Arc<Mutex<FetchSessionCache>>,
@@ -112,7 +112,7 @@ impl FetchContext {
             partitions = sessions.lock().take_partitions(request, client, now)?;
         }
 
-        let before = partitions.bytes;
+        let bytes_before = partitions.bytes;
         partitions.change(request);
         let bytes = partitions.bytes;
 
@@ -139,9 +139,10 @@ impl FetchContext {
         let fetch =
             Self { sessions: sessions.clone(), session_id, client, is_incremental, partitions };
 
-        let has_new_size = is_incremental && session_id != NO_SESSION && bytes != before;
+        let has_new_size = is_incremental && session_id != NO_SESSION && bytes != bytes_before;
         if has_new_size && !sessions.lock().resize(session_id, bytes) {
-            // The client sends a full request next, and gets a new session if there is room.
+            // The session has grown too large, and dropping `fetch` closes it. The client sends a
+            // full request next, and gets a new session if there is room.
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
 
@@ -193,8 +194,8 @@ fn drop_ended(sessions: &Mutex<FetchSessionCache>) {
 }
 
 impl FetchSessionCache {
-    /// Returns the number that stands for a principal. Another principal can neither use its
-    /// sessions nor close them.
+    /// Returns the hash that identifies a principal as the owner of sessions. Other principals can
+    /// neither use nor close those sessions.
     pub(crate) fn owner(&self, principal: &Principal) -> u64 {
         self.hasher.hash_one(principal)
     }
@@ -374,9 +375,11 @@ fn partition_bytes(topic: &TopicKey) -> usize {
 }
 
 impl CachedPartitions {
-    /// Adds and removes the partitions that a request names. If it does both with a partition, a
-    /// client's session loses it, as in Kafka. A follower does that to get the full state of the
-    /// partition again.
+    /// Adds and removes the partitions that a request names.
+    ///
+    /// A request may both add and remove the same partition. For a client, the removal wins, as in
+    /// Kafka. For a follower, the partition is removed and then added again, which is how a
+    /// follower asks for the partition's full state.
     fn change(&mut self, request: &FetchRequest) {
         let is_follower = request.replica_state.replica_id >= 0;
         if is_follower {
@@ -493,7 +496,8 @@ impl CachedPartitions {
         self.indexes.keys().any(|(topic, partition)| condition(topic, *partition))
     }
 
-    /// Looks up a partition. Returns whether it is a different one than at the last lookup.
+    /// Looks up a partition, and registers the waiter with it if necessary. Returns true if the
+    /// lookup fails, or finds a different partition than the last time.
     fn find(
         &mut self,
         index: usize,
@@ -523,8 +527,8 @@ impl CachedPartitions {
         }
     }
 
-    /// Waits until `missing` more bytes can be read than at the last read, or until another event,
-    /// such as a new leader. Cancel safe.
+    /// Waits until at least `missing` bytes have become readable since the last read, or until
+    /// another event, such as a new leader. Cancel safe.
     pub(crate) async fn wait_for_changes(
         &mut self,
         missing: u64,
@@ -566,7 +570,8 @@ impl CachedPartitions {
             let Some(Some(cached)) = self.partitions.get_mut(index) else { continue };
             let has_changed = cached.update_response_data(&data);
 
-            // Do not keep deleted partitions in memory through idle sessions.
+            // Take the reference out of the session, or an idle session would keep a deleted
+            // partition in memory.
             let found = std::mem::replace(
                 &mut cached.partition,
                 Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -597,6 +602,8 @@ impl CachedPartitions {
             last_topic = Some(cached.topic.clone());
         }
 
+        // Partitions that returned records are read last next time, so that they cannot starve the
+        // others.
         self.due.extend(got_records);
         responses
     }
@@ -621,7 +628,8 @@ impl CachedPartition {
         let has_changed =
             has_records(data) || failed || redirected || self.last_response != Some(current);
 
-        // Errors are repeated in every response.
+        // After an error, forget the offsets, so that the next response includes the partition even
+        // if they are unchanged.
         self.last_response = (!failed).then_some(current);
         has_changed
     }

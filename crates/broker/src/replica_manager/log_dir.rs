@@ -28,8 +28,8 @@ impl ReplicaManager {
     /// Stops serving all partitions because the log directory has failed (Kafka:
     /// `ReplicaManager.handleLogDirFailure`).
     ///
-    /// All requests get KAFKA_STORAGE_ERROR, including those that are waiting, and so does the
-    /// controller for LeaderAndIsr. Blocking.
+    /// All requests get KAFKA_STORAGE_ERROR, including those that are waiting and the controller's
+    /// LeaderAndIsr. Blocking.
     pub(crate) fn go_offline(&self) {
         let _changing = self.topics_lock.lock();
         if self.offline.swap(true, Ordering::SeqCst) {
@@ -70,8 +70,8 @@ impl ReplicaManager {
     pub(crate) fn delete_old_segments_offline(&self) {
         let known = self.high_watermarks.lock().clone();
         for log in self.logs.logs() {
-            // Changed settings reach only online partitions, but a shorter retention is the usual
-            // cure for a full disk.
+            // Changed settings are normally applied only to online partitions. Apply them here too,
+            // because a shorter retention is the usual cure for a full disk.
             log.log().lock().set_config(self.log_config(&log.topic_partition().topic));
             let high_watermark = known.get(log.topic_partition()).copied().unwrap_or(0);
             delete_old_segments(&log, self.clock.now_ms(), || high_watermark);
@@ -123,8 +123,8 @@ pub(super) fn delete_old_segments(log: &LogHandle, now_ms: i64, high_watermark: 
     }
 }
 
-/// Deletes the logs that are not assigned to this broker. It was offline when the controller
-/// removed the replica, or the deletion failed.
+/// Deletes the logs that are not assigned to this broker. Such a log remains if the broker was
+/// offline when the controller removed the replica, or if its deletion failed.
 fn remove_stray_logs(logs: &LogManager, state: &ClusterState, node_id: i32) {
     for log in &unassigned_logs(logs, state, node_id) {
         delete(logs, log.topic_partition());
@@ -171,6 +171,7 @@ fn unassigned_logs(logs: &LogManager, state: &ClusterState, node_id: i32) -> Vec
     let is_assigned = |log: &Arc<LogHandle>| {
         let name = log.topic_partition();
         let own_id = log.log().lock().topic_id();
+        // A log without a topic id is taken to belong to the current topic with its name.
         let current = state.topics.get(&name.topic).map(|topic| topic.id);
         own_id.or(current).is_some_and(|id| state.assigns(&name.topic, id, name.partition, node_id))
     };

@@ -15,8 +15,9 @@ const MAX_NAMED_PARTITIONS: usize = 10;
 
 /// The logs of a broker that have lost nothing. By default, there are none.
 ///
-/// The claim is relative to a broker epoch. So it does not hold for a directory from a backup, nor
-/// for one that had lost records before its last clean shutdown without the controller noticing.
+/// A log is intact only relative to a broker epoch, which the controller compares with the last one
+/// that it has seen. So a directory from a backup does not count as intact, and neither does one
+/// that lost records before its last clean shutdown without the controller noticing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct IntactLogs {
     /// The broker epoch since which all logs are open. `None` for the first registration after they
@@ -43,7 +44,7 @@ pub(crate) type LeaderlessLogs = BTreeMap<(Uuid, i32), LeaderlessLog>;
 /// The log of a replica without a leader. Its end does not change within the leader epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct LeaderlessLog {
-    /// The leader epoch without a leader.
+    /// The current leader epoch, in which the partition has no leader.
     pub(crate) leader_epoch: i32,
     /// The log start offset.
     pub(crate) start_offset: i64,
@@ -73,13 +74,16 @@ impl ReplicaManager {
                 .filter(|(_, state)| state.replicas.contains(&self.node_id));
             for (number, partition) in own {
                 let name = TopicPartition::new(name.as_str(), number);
-                // Any other replica may have been assigned while this broker was down. If not, the
-                // partition does not depend on it.
+                // A missing log is alarming only if this replica is known to have had all committed
+                // records. Any other replica may have been assigned while this broker was down, and
+                // in any case the partition does not depend on it.
                 let had_all_records = [&partition.isr, &partition.elr, &partition.last_known_elr]
                     .iter()
                     .any(|replicas| replicas.contains(&self.node_id));
                 match self.logs.get(&name).map(|log| log.log().lock().integrity()) {
-                    Some(LogIntegrity::Intact) => drop(unchanged.insert((topic.id, number))),
+                    Some(LogIntegrity::Intact) => {
+                        unchanged.insert((topic.id, number));
+                    }
                     Some(_) => {}
                     None if had_all_records => missing.push(name.to_string()),
                     None => new_or_missing.push(name.to_string()),
@@ -158,6 +162,8 @@ impl ReplicaManager {
         };
         let LogIntegrity::Damaged { from_offset } = integrity else { return };
 
+        // If the controller has kept or elected this replica as in sync, its log is the best one
+        // left. It is then kept as it is, and only the damage marker is removed.
         if !next.isr.contains(&self.node_id) {
             let truncated =
                 partition.truncate_to(partition.leader_epoch(), from_offset, self.clock.now_ms());
@@ -186,8 +192,9 @@ impl ReplicaManager {
     /// Closes all logs, so that the next start finds them intact. Blocking.
     pub(crate) fn close_logs(&self) -> Result<(), StorageError> {
         self.checkpoint_high_watermarks();
-        // Do not save the broker epoch if the directory is offline. The recovery of a failed
-        // directory may have truncated logs in this broker epoch.
+        // If the directory is offline, do not save the broker epoch, so that the next start does
+        // not report the logs as intact. The recovery of a failed directory may have truncated logs
+        // in this broker epoch.
         self.logs.shutdown_in_epoch((!self.is_offline()).then(|| self.broker_epoch()))
     }
 }

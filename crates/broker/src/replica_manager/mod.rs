@@ -170,7 +170,7 @@ impl ReplicaManager {
         self.broker_epoch.load(Ordering::SeqCst)
     }
 
-    /// The time for the pure engines: since this manager was created.
+    /// The time since this manager was created. The replication state machines get it as `now`.
     pub(crate) fn now(&self) -> Duration {
         self.started.elapsed()
     }
@@ -270,8 +270,9 @@ impl ReplicaManager {
         })
     }
 
-    /// Returns a notification for role changes in a topic, whether or not it has partitions here.
-    /// For one waiter; a change before the wait is kept.
+    /// Returns a `Notify` that fires when this broker's role in a partition of the topic changes.
+    /// The topic need not have partitions here yet. Only one task may wait on it, and it does not
+    /// miss a change that happens before it waits.
     pub(crate) fn watch_roles(&self, topic: &str) -> Arc<Notify> {
         Arc::clone(self.role_watches.lock().entry(topic.to_owned()).or_default())
     }
@@ -289,7 +290,8 @@ impl ReplicaManager {
     pub(crate) fn become_leader_or_follower(&self, topics: &[LeaderAndIsrTopic]) {
         let _changing = self.topics_lock.lock();
         let mut next = HostedTopics::clone(&self.topics.load());
-        // Skip topics without partitions: their name may belong to a newer topic here.
+        // Skip topics without partitions. Such an entry may be for a deleted topic, and must not
+        // replace a newer topic with the same name.
         let to_change = || topics.iter().filter(|topic| !topic.partitions.is_empty());
         let configs = self.configs.load();
         let mut logs = self.open_logs(topics, &next);
@@ -298,7 +300,8 @@ impl ReplicaManager {
             let hosted = match next.get(&topic.name) {
                 Some(hosted) if hosted.id == topic.id => HostedTopic::clone(hosted),
                 replaced => {
-                    // Fetch sessions may wait for changes of the old topic with this name.
+                    // The topic is new, or replaces a deleted one with the same name. Stop the old
+                    // partitions, which wakes the fetch sessions that wait for them.
                     let replaced =
                         replaced.iter().flat_map(|replaced| replaced.partitions.values());
                     replaced.for_each(HostedPartition::stop);
@@ -320,7 +323,8 @@ impl ReplicaManager {
     }
 
     /// Opens or creates the logs of all partitions that are not served yet. They are opened in one
-    /// call, because a single sync takes longer than creating many logs.
+    /// call so that they can share the syncs, because a single sync takes longer than creating many
+    /// logs.
     fn open_logs(&self, topics: &[LeaderAndIsrTopic], served: &HostedTopics) -> OpenedLogs {
         if self.is_offline() {
             return OpenedLogs::new();
@@ -364,6 +368,7 @@ impl ReplicaManager {
             }
 
             let topic_partition = TopicPartition::new(&*topic.name, *number);
+            // `open_logs` opens nothing while the log directory is offline.
             let Some(log) = logs.remove(&topic_partition) else {
                 hosted.partitions.insert(*number, HostedPartition::Offline);
                 continue;
@@ -409,8 +414,9 @@ impl ReplicaManager {
         Partition::new(topic_id, log, state, self.queues.clone(), Arc::clone(&self.disk_writes))
     }
 
-    /// Removes the checkpointed high watermark of a deleted log. After a crash, a new log with the
-    /// same name would start with it.
+    /// Prepares the creation of the log `new`. If the checkpoint file still has the high watermark
+    /// of a deleted log with that name, removes the entries of all deleted logs. Otherwise the new
+    /// log would start with the old high watermark after a crash.
     fn forget_high_watermarks(&self, new: &TopicPartition) {
         let mut written = self.high_watermarks.lock();
         if !written.contains_key(new) || self.logs.get(new).is_some() {
@@ -426,8 +432,9 @@ impl ReplicaManager {
     /// Stops serving replicas, and deletes their logs if the request says so (StopReplica).
     /// Blocking.
     pub(crate) fn stop_replicas(&self, request: &StopReplica) {
-        // In a controlled shutdown, this request can arrive before the last checkpoint, which sees
-        // only the partitions that are served.
+        // In a controlled shutdown, this request can arrive before the last checkpoint. That
+        // checkpoint covers only the partitions that are still served, so save the high watermarks
+        // of the stopped ones first.
         let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
         let keeps_any_log = partitions.any(|partition| !partition.delete);
         if keeps_any_log {
@@ -511,7 +518,8 @@ impl ReplicaManager {
 
         let mut written = self.high_watermarks.lock();
         let mut current = written.clone();
-        // Keep the entries of logs that have no role yet since the start.
+        // Start from the old entries, so that logs that have had no role since the start keep
+        // theirs. Only the entries of deleted logs are dropped.
         current.retain(|name, _| self.logs.get(name).is_some());
         let partitions = self.partitions();
         current.extend(

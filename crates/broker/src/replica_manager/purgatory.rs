@@ -47,15 +47,23 @@ impl Waiter {
     /// waiting.
     pub(crate) fn take_changed(&self) -> Vec<usize> {
         let changed_entries = std::mem::take(&mut *self.changed_entries.lock());
-        let entries = changed_entries.iter().filter_map(Weak::upgrade);
-        // Put the entries back before the caller reads the partitions, so that later changes are
-        // reported again.
-        entries.inspect(Watchers::add).map(|entry| entry.index).collect()
+
+        let mut indexes = Vec::new();
+        // An entry is gone if its registration was dropped since the change.
+        for entry in changed_entries.iter().filter_map(Weak::upgrade) {
+            // `Watchers::wake` has removed the entry from its partition's list. Add it again before
+            // the caller reads the partition, so that the next change is reported too.
+            Watchers::add(&entry);
+            indexes.push(entry.index);
+        }
+        indexes
     }
 }
 
-/// The waiters of one partition (Kafka: `Watchers`). A wake-up removes an entry until its waiter
-/// takes the change. So unused fetch sessions do not slow down appends.
+/// The waiters of one partition (Kafka: `Watchers`).
+///
+/// A wake-up removes all entries from the list, and each waiter adds its entry again when it takes
+/// the change. So an unused fetch session is woken only once, and does not slow down later appends.
 #[derive(Debug, Default)]
 pub(crate) struct Watchers {
     entries: Mutex<Vec<Arc<WatchEntry>>>,
@@ -80,8 +88,9 @@ impl Watchers {
         let mut entries = entry.list.entries.lock();
         entries.push(entry.clone());
         entry.is_listed.store(true, Ordering::Relaxed);
-        // SeqCst, before the caller reads the partition: either this read finds a concurrent
-        // append, or the append finds this entry.
+        // The caller reads the partition after this store, and an append loads `count` after it has
+        // changed the partition. With SeqCst, either the caller sees the append, or the append sees
+        // this entry.
         entry.list.count.store(entries.len(), Ordering::SeqCst);
     }
 

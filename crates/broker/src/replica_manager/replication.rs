@@ -27,8 +27,8 @@ use crate::replica_manager::replica::{
 };
 use crate::tasks::{TaskGate, blocking};
 
-/// Pause after a failed request to the controller, and longest sleep of a fetcher without
-/// partitions.
+/// The pause after a failed request to the controller. A fetcher that has nothing to fetch and no
+/// backoff to wait for also sleeps this long.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Interval of the check for a new controller while an AlterPartition waits for its response.
 const CONTROLLER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -54,7 +54,8 @@ pub(crate) struct Replication {
 }
 
 impl Replication {
-    /// Starts the tasks. Call it once for each [`ReplicaManager`]: later calls find no work.
+    /// Starts the tasks. Call it only once for each [`ReplicaManager`]: the first call takes its
+    /// queues, so the tasks of a later call would get no work.
     pub(crate) fn start(deps: ReplicationDeps) -> Self {
         let inbox = deps.replica_manager.take_inbox().unwrap_or_else(|| ReplicationQueues::new().1);
         let fetchers = ReplicaFetcherManager {
@@ -201,7 +202,8 @@ impl FetcherTask {
                     None => return,
                 },
                 command = commands.recv() => {
-                    // Do not let a new partition wait until the leader has records for another one.
+                    // The leader may hold this fetch until it has new records, and a new partition
+                    // must not wait for that. Cancel the fetch by closing its connection.
                     self.connection = None;
                     self.fetcher.handle_cancelled();
                     match command {
@@ -239,6 +241,7 @@ impl FetcherTask {
         Some(self)
     }
 
+    /// Whether applying the response may wait for the disk or for the lock of a log.
     fn may_wait(&self, response: &FetcherResponse) -> bool {
         // ListOffsets may lead to a truncation.
         let FetcherResponse::Fetch(response) = response else { return true };
@@ -352,6 +355,7 @@ async fn connect<'a>(
 /// Sends ISR changes to the controller (Kafka: `AlterPartitionManager`).
 struct AlterPartitionManager {
     deps: ReplicationDeps,
+    /// The id of the controller, and the open connection to it.
     controller: Option<(i32, InterBrokerConnection)>,
 }
 
@@ -409,9 +413,9 @@ impl AlterPartitionManager {
             let snapshot = cache.load();
             (snapshot.controller_id(), snapshot.controller_epoch())
         };
-        let asked = current_controller();
+        let controller_at_start = current_controller();
         let replaced = async {
-            while current_controller() == asked {
+            while current_controller() == controller_at_start {
                 sleep(CONTROLLER_CHECK_INTERVAL).await;
             }
         };
@@ -484,9 +488,9 @@ impl AlterPartitionManager {
         let mut retry = false;
         let mut responses = HashMap::new();
         for topic in &response.topics {
-            responses.extend(
-                topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)),
-            );
+            for partition in &topic.partitions {
+                responses.insert((topic.topic_id, partition.partition_index), partition);
+            }
         }
 
         for change in changes {
@@ -564,6 +568,7 @@ impl FollowerLogs for LocalLogs<'_> {
         let now_ms = self.0.clock.now_ms();
         let partition = self.partition(followed)?;
 
+        // Only a throttled partition that is catching up counts against the quota.
         let is_behind = partition.reader().log_end_offset() < append.high_watermark;
         if is_behind && self.0.follower_quota.available(&followed.name, || self.0.now()).is_some() {
             self.0.follower_quota.record(append.records.len());

@@ -23,8 +23,8 @@ pub(super) struct AlterPartitionItem {
     pub(super) request: AlterPartition,
 }
 
-/// Senders of both queues. They are bounded by their producers: one command for each role change,
-/// and one pending ISR change for each partition.
+/// The senders of both queues. The channels need no size limit, because there is only one command
+/// for each role change, and at most one pending ISR change for each partition.
 #[derive(Debug, Clone)]
 pub(super) struct ReplicationQueues {
     fetch: UnboundedSender<FetchCommand>,

@@ -24,14 +24,15 @@ pub(crate) struct ReplicationQuota {
     bucket: Mutex<ByteBucket>,
 }
 
-/// The throttled replicas by topic, at one version of the settings. A list can have thousands of
-/// entries.
+/// A cache of the parsed lists of throttled replicas by topic, valid for one version of the
+/// settings. A list can have thousands of entries, so it is not parsed for each fetch.
 #[derive(Debug, Default)]
 struct ParsedLists {
     version: u64,
     by_topic: BTreeMap<String, Option<ThrottledReplicas>>,
 }
 
+/// A leaky bucket: replicated bytes fill it, and it drains at the throttled rate.
 #[derive(Debug, Default)]
 struct ByteBucket {
     used: f64,

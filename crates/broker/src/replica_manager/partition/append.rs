@@ -20,9 +20,9 @@ pub(crate) struct LeaderAppend {
     pub(crate) records: Bytes,
     pub(crate) origin: AppendOrigin,
     pub(crate) check: Option<TransactionCheck>,
-    /// The leader epoch since which this broker had been leader when it decided about these records
-    /// ([`Partition::leads_since`]). The append is refused if that has changed. `None` for
-    /// producers' records, which depend on no state of this broker.
+    /// For records that depend on the leader's state, such as those of a coordinator: the value of
+    /// [`Partition::leads_since`] when they were created. The append is refused if it has changed,
+    /// because another broker may have led in between. `None` for producers' records.
     pub(crate) led_since: Option<i32>,
     /// Whether to refuse the records when there are fewer than `min.insync.replicas` in sync.
     pub(crate) acks_all: bool,
@@ -68,8 +68,8 @@ impl Partition {
     /// Appends as the leader without blocking the calling thread.
     ///
     /// A short copy into the page cache runs on this thread. An append that may take longer runs on
-    /// a blocking thread, and a partition uses one at a time, however many producers wait. Dropping
-    /// the future does not stop an append that has started.
+    /// a blocking thread. A partition uses only one blocking thread at a time, however many
+    /// producers are waiting. Dropping the future does not stop an append that has started.
     pub(crate) async fn append(
         self: &Arc<Self>,
         append: LeaderAppend,
@@ -115,7 +115,7 @@ impl Partition {
             let _permit = permit;
             work(&partition)
         });
-        // The task was cancelled: the broker is stopping.
+        // An error means that the task was cancelled because the broker is stopping.
         done.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
@@ -123,7 +123,8 @@ impl Partition {
     /// thread: the append may sync or roll a segment, the records take long to validate, the log is
     /// locked, or the disk was slow lately.
     fn append_at_once(&self, append: &LeaderAppend) -> Option<Result<Appended, AppendRejection>> {
-        // This path only saves time, so no quick test notices if it always returns `None`.
+        // This path is only an optimization. If a change makes it always return `None`, appends get
+        // slower, but no quick test fails.
         if !self.disk_writes.is_fast() {
             return None;
         }
@@ -175,7 +176,8 @@ impl Partition {
     ) -> Result<Appended, AppendRejection> {
         self.check_leader(-1)?;
 
-        // Roles change under the log's lock, so this holds until the records are in the log.
+        // Roles change only under the log's lock, so this broker stays the leader until the records
+        // are in the log.
         let led_since = self.led_since();
         if append.led_since.is_some_and(|decided_in| decided_in != led_since) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
@@ -193,7 +195,8 @@ impl Partition {
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
 
-        // Kafka checks the size of a batch before its content.
+        // Kafka checks the size of a batch before its content. So a batch that is both invalid and
+        // too large is reported as too large.
         let size = append.records.len();
         let limit = usize::try_from(log.config().max_message_bytes).unwrap_or(0);
         let records = records.map_err(|error| {
@@ -228,13 +231,15 @@ impl Partition {
         if !info.duplicate {
             let bytes = info.size_in_bytes as u64;
             let mut state = self.state.lock();
-            // A coordinator's marker also makes earlier records readable.
-            let nothing_waited = state.high_watermark() == info.first_offset
+            // If all earlier records were readable already, the new ones are all that can become
+            // readable. That does not hold for a coordinator's append, because a marker also
+            // releases the earlier records of its transaction.
+            let adds_only_own_bytes = state.high_watermark() == info.first_offset
                 && append.origin == AppendOrigin::Client;
 
             let changes = state.record_leader_append(log.log_end_offset(), append.now);
             self.progress.add_appended(bytes);
-            if nothing_waited && state.high_watermark() == log.log_end_offset() {
+            if adds_only_own_bytes && state.high_watermark() == log.log_end_offset() {
                 // No follower had to acknowledge: exactly these bytes became readable for
                 // consumers.
                 self.high_watermark.store(state.high_watermark(), Ordering::SeqCst);

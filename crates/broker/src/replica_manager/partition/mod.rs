@@ -91,24 +91,24 @@ impl Partition {
 
     /// Stops serving the partition. All requests get an error, including those that are waiting.
     pub(super) fn stop(&self) {
-        self.give_up(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        self.stop_serving(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
 
     /// Like [`stop`](Self::stop), because the log directory has failed (Kafka:
     /// `Partition.markOffline`).
     pub(super) fn go_offline(&self) {
-        self.give_up(ErrorCode::KAFKA_STORAGE_ERROR);
+        self.stop_serving(ErrorCode::KAFKA_STORAGE_ERROR);
     }
 
-    fn give_up(&self, reason: ErrorCode) {
+    fn stop_serving(&self, reason: ErrorCode) {
         // Keep the first error.
         let _already_stopped = self.gone.set(reason);
         self.queues.send_fetch_command(FetchCommand::Unfollow(self.name().clone()));
         self.wake_for_event();
     }
 
-    /// Appends nothing more as a follower, because the broker stops. The log is closed after an
-    /// append in progress.
+    /// Refuses further appends as a follower, because the broker is stopping. An append that is in
+    /// progress finishes before the log is closed.
     pub(super) fn stop_following(&self) {
         self.closing.store(true, Ordering::SeqCst);
     }
@@ -117,7 +117,8 @@ impl Partition {
     pub(super) fn update_roles(&self, state: &cluster_state::PartitionRegistration, now: Duration) {
         let log = self.log.log().lock();
         let mut own = self.state.lock();
-        // Another broker may have led in an epoch that this one has missed.
+        // This broker leads without interruption only if it has not missed a leader epoch, because
+        // another broker may have led in that epoch.
         let continues_leading =
             own.role() == Role::Leader && own.roles().leader_epoch >= state.leader_epoch - 1;
         let Some(changes) = own.update_roles(roles(state), log.log_end_offset(), now) else {
@@ -193,7 +194,7 @@ impl Partition {
     }
 
     /// Checks that this broker leads the partition, and that the client has the current leader
-    /// epoch, if it sends one (Kafka: `Partition.checkCurrentLeaderEpoch`).
+    /// epoch (Kafka: `Partition.checkCurrentLeaderEpoch`). An epoch of −1 checks only the role.
     pub(crate) fn check_leader(&self, current_leader_epoch: i32) -> Result<(), ErrorCode> {
         match self.check_replica(current_leader_epoch)? {
             Role::Leader => Ok(()),
@@ -275,8 +276,9 @@ impl Partition {
 
     /// Records that a follower fetches from `offset`, so it has all records before it.
     ///
-    /// `leader_epoch` is the epoch in which the request was checked against this log. In another
-    /// epoch, the follower's records may differ. −1 for a follower that sends no epoch.
+    /// `leader_epoch` is the epoch in which the request was checked against this log, or −1 if the
+    /// follower sends no epoch. If the epoch has changed since, the fetch is rejected, because the
+    /// follower's records may differ from this log's.
     pub(crate) fn update_follower_fetch_state(
         &self,
         fetch: FollowerFetch,
@@ -380,8 +382,8 @@ impl Partition {
         drop(state);
 
         if is_altered {
-            // A follower that is not in sync may be able to join the ISR with its waiting fetch:
-            // process it again.
+            // Only one ISR change can be pending, so another follower may have been unable to join
+            // the ISR. Wake its waiting fetch, so that it is checked again.
             self.wake_for_event();
         }
     }
@@ -474,7 +476,8 @@ impl Partition {
         now_ms: i64,
     ) -> Result<(), ErrorCode> {
         let reader = self.reader();
-        // An empty log may have to restart at the offset of the leader's first batch.
+        // An empty log may have to restart at the offset of the leader's first batch. That replaces
+        // files, so take the lock for such changes, which comes before the log's lock.
         let is_empty = reader.log_start_offset() == reader.log_end_offset();
         let _files = is_empty.then(|| self.log.change_files());
 
@@ -538,6 +541,8 @@ impl Partition {
             let old_end = log.log_end_offset();
             let high_watermark = self.high_watermark();
 
+            // The counter is odd until the second increment, so that `PartitionView::check` also
+            // fails for a view that is taken during the truncation.
             self.truncation_steps.fetch_add(1, Ordering::SeqCst);
             let truncated = truncate(log);
             let partition = self.name();
@@ -587,12 +592,12 @@ impl Partition {
         change: impl FnOnce(&mut Log) -> Result<Changes, StorageError>,
     ) -> Result<(), ErrorCode> {
         let mut log = self.log.log().lock();
-        let given_up = self.gone.get().is_some() || self.closing.load(Ordering::SeqCst);
+        let is_stopped = self.gone.get().is_some() || self.closing.load(Ordering::SeqCst);
         let (role, current_epoch) = {
             let state = self.state.lock();
             (state.role(), state.roles().leader_epoch)
         };
-        if given_up || role == Role::Leader || current_epoch != leader_epoch {
+        if is_stopped || role == Role::Leader || current_epoch != leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
 
@@ -643,6 +648,8 @@ impl Partition {
         }
     }
 
+    /// Copies the high watermark to the places where readers find it without the lock of `state`.
+    /// Wakes no request.
     fn publish(&self, state: &ReplicationState, changes: &Changes) {
         self.high_watermark.store(state.high_watermark(), Ordering::SeqCst);
         if changes.high_watermark.is_some() {
@@ -680,6 +687,7 @@ pub(crate) fn error_code(error: &StorageError) -> ErrorCode {
         ErrorKind::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
         ErrorKind::InvalidTxnState => ErrorCode::INVALID_TXN_STATE,
         ErrorKind::CoordinatorFenced => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
+        // The batch must be verified again, and all producers retry this code.
         ErrorKind::StaleVerification => ErrorCode::NOT_ENOUGH_REPLICAS,
         ErrorKind::OffsetOutOfRange => ErrorCode::OFFSET_OUT_OF_RANGE,
         ErrorKind::InvalidConfig => ErrorCode::INVALID_CONFIG,

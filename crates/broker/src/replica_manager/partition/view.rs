@@ -73,7 +73,8 @@ impl Partition {
         let Ok(batch) = BatchHeader::parse(&append.records) else { return };
 
         let producers = log.producer_state();
-        // A marker brings an expired producer back, but without its sequence numbers.
+        // A marker recreates the entry of an expired producer, but without its sequence numbers.
+        // Treat such an entry as missing, unless the batch starts a new sequence.
         let entry = producers.last_entry(batch.producer_id).filter(|entry| {
             entry.producer_epoch != batch.producer_epoch
                 || entry.last_sequence() >= 0
@@ -112,12 +113,14 @@ impl PartitionView<'_> {
     /// NOT_LEADER_OR_FOLLOWER, so that the client asks the leader.
     pub(crate) fn check(&self) -> Result<(), ErrorCode> {
         let steps = self.partition.truncation_steps.load(Ordering::SeqCst);
+        // An odd count means that a truncation is in progress.
         let is_unchanged = steps == self.truncation_steps && steps.is_multiple_of(2);
         if is_unchanged { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 }
 
-/// Added to a byte counter when an unknown number of bytes became readable.
+/// Added to a byte counter when an unknown number of bytes became readable. It exceeds any
+/// `min_bytes`, so each waiting fetch reads the partition again.
 const UNKNOWN_BYTE_COUNT: u64 = 1 << 32;
 
 /// The counters of a partition at one moment. Only differences have a meaning.

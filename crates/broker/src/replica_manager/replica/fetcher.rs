@@ -388,6 +388,7 @@ impl ReplicaFetcher {
             response.error_code,
             ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH
         );
+        // The leader has lost the session. Ask for a new one at once, without a backoff.
         if is_session_lost && self.session.epoch != INITIAL_EPOCH {
             return self.reset_session();
         }
@@ -412,6 +413,7 @@ impl ReplicaFetcher {
             // The leader keeps no session, so the next request names all partitions again.
             self.reset_session();
         } else {
+            // After `i32::MAX` comes 1, because 0 asks for a new session.
             self.session.epoch = self.session.epoch.checked_add(1).unwrap_or(1);
         }
         self.session.id = response.session_id;
@@ -472,6 +474,7 @@ impl ReplicaFetcher {
             }
         }
 
+        // Ask again for the partitions that the response has left out.
         self.changed.extend(asked.into_keys());
     }
 
@@ -513,7 +516,9 @@ impl ReplicaFetcher {
                 }
             };
 
-            if end.end_offset < state.leader_high_watermark && logs.is_over_quota(&state.followed) {
+            // The replication quota applies only to a replica that is catching up.
+            let is_behind = end.end_offset < state.leader_high_watermark;
+            if is_behind && logs.is_over_quota(&state.followed) {
                 self.session.forget(state);
                 state.delayed_until = now + THROTTLE_PAUSE;
                 self.delayed.insert((state.delayed_until, name));
@@ -538,8 +543,8 @@ impl ReplicaFetcher {
                 Some(topic) if topic.topic_id == state.followed.topic_id => {
                     topic.partitions.push(partition);
                 }
-                // By id only: the versions with high watermarks and broker epochs have no topic
-                // names.
+                // The topic has only its id, because the version of Fetch that followers use has no
+                // topic names.
                 _ => topics.push(FetchTopic {
                     topic_id: state.followed.topic_id,
                     partitions: vec![partition],
@@ -625,6 +630,7 @@ impl ReplicaFetcher {
 
     /// Starts a new session with the next request, which names all partitions.
     fn reset_session(&mut self) {
+        // Keep the id: a full request that names the old session makes the leader close it.
         self.session = FetcherSession { id: self.session.id, ..FetcherSession::default() };
         for (name, state) in self.partitions.iter_mut() {
             if state.in_session.take().is_some() {
@@ -715,9 +721,9 @@ impl FetcherSession {
 }
 
 impl PartitionFetchState {
-    /// Applies the leader's data, if the log still ends at the requested offset. Returns whether
-    /// the partition stays in the session: otherwise the follower does not know the state that the
-    /// leader has for it.
+    /// Applies the leader's data, if the log still ends at the requested offset. Returns false if
+    /// the data was not applied. The partition must then leave the session, because the leader
+    /// assumes that the follower has this data, and would not send the same offsets again.
     fn process_partition_data(
         &mut self,
         requested_offset: i64,
@@ -735,10 +741,11 @@ impl PartitionFetchState {
                 logs.truncate(&self.followed, &data.diverging_epoch)?;
             }
             ErrorCode::NONE => {
-                // If the leader's log starts where ours ends, it has no record or epoch with which
-                // to detect a divergence. If we kept our log, uncommitted records that the leader
-                // has replaced would stay in the producer state, and be visible again if a crash
-                // loses the new log start offset.
+                // If the leader's log starts exactly where ours ends, the leader has no record or
+                // epoch with which to detect a divergence. Our uncommitted records may then be ones
+                // that the leader has replaced. If we kept them, they would stay in the producer
+                // state, and would be visible again if a crash loses the new log start offset. So
+                // we restart our log at the leader's start offset.
                 let is_uncompared = !self.is_confirmed
                     && data.log_start_offset == requested_offset
                     && end.last_epoch != Some(self.followed.leader_epoch);

@@ -138,7 +138,7 @@ struct Follower {
     idle_session: Option<Arc<SessionClock>>,
 }
 
-/// A follower's last fetch. The later of two is the greater one.
+/// A follower's last fetch. `at` is the first field, so that `max` picks the later of two fetches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LastFetch {
     at: Duration,
@@ -278,6 +278,7 @@ impl ReplicationState {
 
     /// Records an append on the leader, up to `log_end_offset`.
     pub(crate) fn record_leader_append(&mut self, log_end_offset: i64, now: Duration) -> Changes {
+        // Idle followers had all records up to this append, but do not have the new ones.
         self.followers.values_mut().for_each(Follower::end_idleness);
         self.log_end_offset = log_end_offset;
         Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
@@ -410,7 +411,8 @@ impl ReplicationState {
 
         match result {
             AlterPartitionResult::Altered { leader_epoch, partition_epoch, isr } => {
-                // A newer leader epoch arrives with the controller's next LeaderAndIsr.
+                // Ignore a response for another leader epoch: the controller's next LeaderAndIsr
+                // brings the state of that epoch.
                 if leader_epoch == self.roles.leader_epoch
                     && partition_epoch >= self.roles.partition_epoch
                 {
@@ -444,6 +446,7 @@ impl ReplicationState {
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
                 | ErrorCode::UNKNOWN_TOPIC_ID,
             ) => Changes::default(),
+            // The outcome is unknown, so send the request again.
             AlterPartitionResult::Failed(_) => {
                 Changes { high_watermark: None, alter_partition: Some(request.clone()) }
             }
@@ -546,9 +549,9 @@ impl ReplicationState {
     }
 
     fn in_maximal_isr(&self, replica: i32) -> bool {
-        let pending_isr =
+        let is_proposed =
             self.pending_isr.as_ref().is_some_and(|pending| pending.isr.contains(&replica));
-        pending_isr || self.isr.contains(&replica)
+        is_proposed || self.isr.contains(&replica)
     }
 
     fn is_caught_up(&self, follower: &Follower, now: Duration) -> bool {
@@ -596,6 +599,8 @@ impl ReplicationState {
     /// `Partition.maybeExpandIsr`).
     fn maybe_expand_isr(&mut self, replica: i32) -> Option<AlterPartition> {
         let follower = self.followers.get(&replica)?;
+        // A new leader's high watermark may be lower than that of the previous leader. So the
+        // follower must also reach the start of this epoch, or it could lack committed records.
         let required_offset = self.high_watermark.max(self.epoch_start_offset);
         let can_join = !self.isr.contains(&replica) && follower.log_end_offset >= required_offset;
         if self.pending_isr.is_some() || !can_join {
