@@ -36,8 +36,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a controlled shutdown waits for responses to requests that were already read.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a starting broker waits for the result of its first login. The other broker may be
-/// paused.
+/// How long a starting broker waits for the result of its first login to another broker. A paused
+/// broker accepts the connection but never responds, so the wait needs a limit.
 const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long [`Broker::create_topic`] waits for the leaders.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -158,8 +158,8 @@ impl Broker {
         }
     }
 
-    /// The future is large. Without the box, the future of each test that starts a cluster would
-    /// have over 20 kB.
+    /// Boxes the large future of [`start_parts`](Self::start_parts). Without the box, the future of
+    /// each test that starts a cluster would be larger than 20 kB.
     fn start_on(
         config: BrokerConfig,
         data_dir: DataDir,
@@ -206,14 +206,14 @@ impl Broker {
         let is_member = matches!(cluster, RegistryOwner::Shared(_));
         let own_info = info.clone();
         let gate = TaskGate::new(Handle::current());
-        let secured = bound
+        let security_by_listener = bound
             .iter()
             .map(|listener| (listener.config.name.to_uppercase(), Arc::clone(&listener.security)))
             .collect();
         let context = blocking(move || {
             let context =
                 create_context(config, data_dir, own_info, &cluster, gate, faults, connector)?;
-            context.attach_listeners(secured)?;
+            context.attach_listeners(security_by_listener)?;
             Ok(context)
         })
         .await?;
@@ -298,8 +298,9 @@ impl Broker {
             configs: Vec::new(),
         };
 
+        let validate_only = false;
         let mut results =
-            self.context.controller.create_topics(vec![topic], false, CREATE_TIMEOUT).await;
+            self.context.controller.create_topics(vec![topic], validate_only, CREATE_TIMEOUT).await;
         match results.pop() {
             Some(Err(error)) => {
                 Err(BrokerError::Refused { code: error.code, message: error.message })
@@ -379,9 +380,9 @@ impl Broker {
     pub async fn shutdown(self) -> Result<(), BrokerError> {
         let Self { sockets, background, membership, context, .. } = self;
 
-        // A paused broker must run again for a controlled shutdown.
+        // If a test has paused this broker, resume its tasks, because the shutdown needs them.
         context.gate.open();
-        let withdrawn = context.data_dir.remove_announcement();
+        let announcement_removed = context.data_dir.remove_announcement();
         if membership.is_some() {
             start_controlled_shutdown(&context).await;
         }
@@ -390,7 +391,8 @@ impl Broker {
         context.groups.runtime().stop();
         context.transactions.runtime().stop();
         sockets.shutdown(DRAIN_TIMEOUT).await;
-        // After the sockets, because the last acknowledgements still need it.
+        // The share coordinator stops after the sockets, because the acknowledgements in the last
+        // requests must still be saved.
         context.share_coordinator.stop();
         drop(background);
 
@@ -408,7 +410,7 @@ impl Broker {
         .await;
 
         tracing::info!("the broker is stopped");
-        closed.and(withdrawn)
+        closed.and(announcement_removed)
     }
 }
 
@@ -469,8 +471,8 @@ pub(crate) async fn check_owner(
     blocking(move || reject_foreign_files(&*fs, &path, more_entries)).await
 }
 
-/// Locks a directory. Waits for [`SHUTDOWN_WAIT`], because another broker may still be stopping, or
-/// another process may be checking the directory.
+/// Locks a directory. Retries for up to [`SHUTDOWN_WAIT`], because another broker may still be
+/// stopping, or another process may be checking the directory.
 pub(crate) async fn lock_with_retries(
     fs: &SharedFileSystem,
     path: &Path,

@@ -38,8 +38,9 @@ impl ClusterState {
     /// The brokers that belong to the cluster, alive or not, in the order of their ids.
     ///
     /// As in KRaft, a broker that is down is only *fenced*: it stays registered until
-    /// UnregisterBroker removes it. The size of the cluster is the number of these brokers, or a
-    /// short outage would decide the replication factor of a new topic forever.
+    /// UnregisterBroker removes it. The size of the cluster is the number of registered brokers. If
+    /// only live brokers counted, an internal topic that is created during a short outage would
+    /// keep a lower replication factor forever.
     pub fn registered_brokers(&self) -> impl Iterator<Item = i32> {
         self.broker_epochs.keys().copied()
     }
@@ -117,8 +118,8 @@ pub struct PartitionRegistration {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removing_replicas: Vec<i32>,
     /// The eligible leader replicas (KIP-966): they have left the ISR, but the high watermark has
-    /// not advanced since. Only the controller uses this list and the next one, so their changes
-    /// need no new epoch.
+    /// not advanced since, so they still have all committed records. Only the controller uses `elr`
+    /// and `last_known_elr`, so a change of these lists needs no new epoch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
     /// The replicas that would be in `isr` or `elr`, but may have lost records.
@@ -179,8 +180,9 @@ pub(crate) fn effective_min_isr(min_insync_replicas: i32, replicas: &[i32]) -> u
     usize::try_from(min_insync_replicas).unwrap_or(0).min(replicas.len())
 }
 
-/// Returns the keys whose values differ, with the value in `new`. Comparing a shared `Arc` costs
-/// only its pointer.
+/// Returns each key whose value differs between the maps, with its value in `new`, or with `None`
+/// if the key was removed. This is cheap for values in an `Arc` that both maps share, because only
+/// the pointers are compared.
 pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
     old: &'a BTreeMap<K, V>,
     new: &'a BTreeMap<K, V>,
@@ -190,6 +192,7 @@ pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
         return changed;
     }
 
+    // Both maps are sorted by key, so one pass over the two finds all differences.
     let mut old = old.iter().peekable();
     for (key, value) in new {
         while let Some((removed, _)) = old.next_if(|(old_key, _)| *old_key < key) {

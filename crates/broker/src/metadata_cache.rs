@@ -38,7 +38,8 @@ impl MetadataCache {
         }
     }
 
-    /// The current snapshot, for short use.
+    /// The current snapshot, for a short lookup. It is cheaper than [`snapshot`](Self::snapshot),
+    /// but not meant to be kept.
     pub(crate) fn load(&self) -> Guard<Arc<MetadataSnapshot>> {
         self.snapshot.load()
     }
@@ -85,8 +86,8 @@ impl MetadataCache {
         }
     }
 
-    /// Waits until a topic was deleted since the last call, even if there is a new one with its
-    /// name. For one waiter.
+    /// Waits until a topic has been deleted since the last call. A topic that was replaced by a new
+    /// one with the same name counts as deleted. Only one task may wait here.
     pub(crate) async fn wait_for_deleted_topic(&self) {
         self.topics_deleted.notified().await;
     }
@@ -342,7 +343,7 @@ impl MetadataSnapshot {
 
         // A topic with the same name and another id is a new topic: remove everything of the old
         // one.
-        let kept = match self.topics.get(&update.name) {
+        let known_partitions = match self.topics.get(&update.name) {
             Some(current) if current.id == update.id => current.partitions.clone(),
             // A late deletion of an earlier topic with this name must not remove the current one.
             Some(_) if update.partitions.iter().all(is_deleted) => return,
@@ -353,8 +354,10 @@ impl MetadataSnapshot {
             None => Vec::new(),
         };
 
-        let mut partitions: BTreeMap<i32, PartitionMetadata> =
-            kept.into_iter().map(|partition| (partition.partition, partition)).collect();
+        let mut partitions: BTreeMap<i32, PartitionMetadata> = known_partitions
+            .into_iter()
+            .map(|partition| (partition.partition, partition))
+            .collect();
         for partition in &update.partitions {
             if is_deleted(partition) {
                 partitions.remove(&partition.partition);

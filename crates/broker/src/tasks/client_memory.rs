@@ -25,9 +25,9 @@ pub(crate) const STALL_TIMEOUT: Duration = Duration::from_millis(250);
 /// [`RESERVATION_GRACE_PERIOD`].
 const MIN_CLIENT_RATE: usize = 8 << 20;
 /// A quarter of the memory is reserved for small requests.
-const SMALL_REQUESTS_SHARE: usize = 4;
+const SMALL_PART_DIVISOR: usize = 4;
 /// A request is small up to a sixteenth of the memory, so that several fit into the reserved part.
-const SMALL_REQUEST_SHARE: usize = 16;
+const SMALL_LIMIT_DIVISOR: usize = 16;
 
 /// Memory for requests and responses. Small and large ones have separate queues.
 #[derive(Debug)]
@@ -66,9 +66,9 @@ impl ClientMemory {
     pub(crate) fn new(bytes: usize) -> Arc<Self> {
         let bytes = bytes.min(Semaphore::MAX_PERMITS);
         Arc::new(Self {
-            small_limit: bytes / SMALL_REQUEST_SHARE,
-            small: MemoryPart::new(bytes / SMALL_REQUESTS_SHARE),
-            large: MemoryPart::new(bytes - bytes / SMALL_REQUESTS_SHARE),
+            small_limit: bytes / SMALL_LIMIT_DIVISOR,
+            small: MemoryPart::new(bytes / SMALL_PART_DIVISOR),
+            large: MemoryPart::new(bytes - bytes / SMALL_PART_DIVISOR),
             long_waits: watch::Sender::default(),
         })
     }
@@ -86,7 +86,8 @@ impl ClientMemory {
         let permit = match timeout(RESERVATION_GRACE_PERIOD, &mut permit).await {
             Ok(permit) => permit,
             Err(_) => {
-                let _waits = LongWait::new(&self.long_waits, is_small);
+                // While this guard exists, slow clients that hold this memory are disconnected.
+                let _long_wait = LongWait::new(&self.long_waits, is_small);
                 permit.await
             }
         };
@@ -111,13 +112,15 @@ impl ClientMemory {
     /// Reserves as much of `wanted` as is free, without waiting. It uses the memory for large
     /// requests, and falls back to the memory for small requests if too little is left.
     pub(crate) fn reserve_free(self: &Arc<Self>, wanted: usize) -> MemoryReservation {
-        let modest = wanted.min(self.small_limit);
-        let is_small = self.large.free.available_permits() < modest;
-        let (part, wanted) = if is_small { (&self.small, modest) } else { (&self.large, wanted) };
+        let small_size = wanted.min(self.small_limit);
+        let is_small = self.large.free.available_permits() < small_size;
+        let (part, wanted) =
+            if is_small { (&self.small, small_size) } else { (&self.large, wanted) };
 
         loop {
             let bytes = wanted.min(part.free.available_permits());
-            // Another request may have reserved it in the meantime.
+            // This fails if another request has taken some of the free memory in the meantime. Then
+            // try again with what is left.
             if let Some(permit) = part.try_take(bytes) {
                 return self.reservation(bytes, is_small, Some(permit));
             }
@@ -179,8 +182,10 @@ impl MemoryReservation {
         }
     }
 
-    /// Completes when other requests have waited too long for this memory, and its client was too
-    /// slow: it has read or sent nothing since `progress`, or too little in total.
+    /// Completes when the connection that holds this reservation should be closed: its client is
+    /// too slow, and other requests have waited too long for this memory. A client is too slow if
+    /// it has transferred nothing for [`STALL_TIMEOUT`] since the time `progress`, or too little on
+    /// average.
     pub(crate) async fn wait_until_overdue(&self, progress: Instant) {
         let transfer_time = Duration::from_millis(
             (self.bytes as u64).saturating_mul(1000) / MIN_CLIENT_RATE as u64,
@@ -190,12 +195,12 @@ impl MemoryReservation {
         sleep_until(stalled_at.min(too_slow_at)).await;
 
         let mut long_waits = self.memory.long_waits.subscribe();
-        let wanted = |wait: &LongWaits| {
+        let is_needed_by_others = |wait: &LongWaits| {
             (wait.small > 0 && holds_memory(self.small.as_ref()))
                 || (wait.large > 0 && holds_memory(self.large.as_ref()))
         };
         // This cannot fail, because the sender exists as long as `self`.
-        let _wanted = long_waits.wait_for(wanted).await;
+        let _needed = long_waits.wait_for(is_needed_by_others).await;
     }
 }
 

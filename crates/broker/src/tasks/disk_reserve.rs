@@ -38,6 +38,7 @@ impl DiskReserve {
             return Ok(());
         }
 
+        // Allocate twice the size to check that there is room to spare, then shrink the file.
         let held = self.fs.allocate(&self.path, 2 * RESERVE_BYTES);
         let Err(error) = held.and_then(|()| self.fs.allocate(&self.path, RESERVE_BYTES)) else {
             return Ok(());
@@ -84,8 +85,9 @@ impl DiskReserve {
         }
     }
 
-    /// Waits until the reserve was freed for a write. The broker must then accept no records,
-    /// because otherwise the next such write would fail.
+    /// Waits until the reserve has been freed for a write. The broker must then stop accepting
+    /// records. They would fill the freed space, and the next write that needs the reserve would
+    /// fail.
     pub(crate) async fn wait_until_freed(&self) {
         self.freed.notified().await;
         // The reserve may have been allocated again.

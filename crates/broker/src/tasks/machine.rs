@@ -41,6 +41,7 @@ impl Clock {
 fn random_bytes() -> [u8; 16] {
     #[cfg(any(test, feature = "simulation"))]
     if let Some((world, broker)) = super::world::current() {
+        // Multiplying by a large odd constant spreads the 64 random bits over all 16 bytes.
         let random = u128::from(world.random(broker));
         return random.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835).to_le_bytes();
     }

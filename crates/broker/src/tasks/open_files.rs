@@ -27,7 +27,7 @@ pub(crate) fn log_files() -> OpenFileCache {
     LOG_FILES.clone()
 }
 
-/// Maximum number of connections of each listener, if the process has `listeners`.
+/// The maximum number of connections of each listener, if the process has this many listeners.
 pub(crate) fn max_connections_of(listeners: usize) -> usize {
     connections_within(*LIMIT) / listeners.max(1)
 }

@@ -63,7 +63,8 @@ impl TaskGate {
         self.runtime.spawn(self.guard(task))
     }
 
-    /// Wraps a task that other code spawns.
+    /// Wraps a future so that the gate can pause it, for callers that spawn it themselves, such as
+    /// into a `JoinSet`.
     pub(crate) fn guard<F: Future + Send>(
         &self,
         task: F,
@@ -135,6 +136,7 @@ impl TaskSet {
     /// Starts a task, unless the broker has stopped.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(tasks) = &mut *self.tasks.lock() {
+            // Remove the finished tasks, so that the set does not grow.
             while tasks.try_join_next().is_some() {}
             tasks.spawn(self.gate.guard(task));
         }
