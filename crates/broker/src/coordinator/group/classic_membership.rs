@@ -14,9 +14,9 @@ use super::records::GroupRecord;
 use super::state::{GroupState, MAX_STATE_BYTES};
 use crate::coordinator::runtime::Responder;
 
-/// When the memory for members is full, members without a request for this time are removed. They
-/// have missed three heartbeats (`heartbeat.interval.ms`), though their session timeout may be half
-/// an hour.
+/// When the memory for members is full, a member that has sent no request for this long is removed
+/// without waiting for its session timeout, which may be half an hour. With the default
+/// `heartbeat.interval.ms`, such a member has missed three heartbeats.
 const SILENT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two removals of silent members.
 const SILENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -154,8 +154,8 @@ pub(super) fn leave(
         None => leaving.iter().map(|_| Err(ErrorCode::UNKNOWN_MEMBER_ID)).collect(),
     };
 
-    // A group whose only member leaves before it has joined is not in the log yet. It remains as an
-    // empty group.
+    // If the only member leaves before it has completed its join, the group has no record yet.
+    // Write an empty one, so that the group continues to exist.
     let is_in_log = context.state.groups.contains_key(group_id);
     if !is_in_log
         && let Some(group) = context.transient.classic.get(group_id)
@@ -173,8 +173,8 @@ pub(super) fn leave(
 /// Checks that the sender may commit offsets now.
 ///
 /// # Errors
-/// GROUP_ID_NOT_FOUND for a member of a group that does not exist, or ILLEGAL_GENERATION if its
-/// version lacks that error.
+/// GROUP_ID_NOT_FOUND for a member of a group that does not exist, or ILLEGAL_GENERATION if the
+/// version of the request is too old for that error.
 pub(super) fn check_commit(
     context: &mut GroupContext<'_>,
     committer: &MemberInGeneration,
@@ -229,8 +229,8 @@ pub(super) fn handle_timeout(context: &mut GroupContext<'_>, group_id: &str) {
     }
 }
 
-/// Schedules the removal of silent members, because the memory for members is full. It checks all
-/// groups, so it runs at most once per [`SILENT_CHECK_INTERVAL`].
+/// Schedules the removal of silent members, because the memory for members is full. The removal
+/// checks all groups, so it runs at most once per [`SILENT_CHECK_INTERVAL`].
 fn schedule_silent_member_removal(context: &mut GroupContext<'_>) {
     let at = match context.transient.silent_removed_at {
         Some(last) => last + SILENT_CHECK_INTERVAL,
@@ -256,6 +256,8 @@ pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
     }
 }
 
+/// Returns the state machine of a group. If there is none, it is restored from the group's last
+/// record, or else created empty.
 fn group_of<'a>(context: &'a mut GroupContext<'_>, group_id: &str) -> &'a mut ClassicGroup {
     let state = context.state;
     let memory = &context.transient.memory;
@@ -325,7 +327,9 @@ fn complete_write(
     set_timer(context, group_id, next);
 }
 
-/// Whether the log still has members of the group: the record without members could not be written.
+/// Whether the group's last record has members. For an empty group, this means that the write of
+/// its empty record has failed. Its state machine must then stay, or [`group_of`] would restore the
+/// old members.
 fn has_members_in_log(context: &GroupContext<'_>, group_id: &str) -> bool {
     context.state.classic(group_id).is_some_and(|record| !record.members.is_empty())
 }

@@ -18,8 +18,8 @@ pub(crate) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
     M::decode(&mut decoder, version.min(M::VERSIONS.max)).ok()
 }
 
-/// Reads the topics of a subscription. Like Kafka, it reads only the fields of version 0: some
-/// clients label those with a later version.
+/// Reads the topics of a subscription. Like Kafka, it reads only the fields of version 0, because
+/// some clients declare a later version without sending its additional fields.
 pub(super) fn decode_topics(subscription: &Bytes) -> Option<Vec<String>> {
     let mut decoder = Decoder::new(subscription.clone());
     decoder.i16("version").ok()?;

@@ -58,7 +58,7 @@ pub(crate) enum Cleanup {
     /// Offsets of deleted topics. It runs at once, because a topic that is recreated must not
     /// inherit them.
     DeletedTopics,
-    /// Expired offsets, and groups without offsets and members. It first runs one interval after
-    /// loading, so that members can reconnect before.
+    /// Expired offsets, and groups without offsets and members. The first run is one interval after
+    /// the partition was loaded, so that members have time to reconnect.
     Expiry,
 }

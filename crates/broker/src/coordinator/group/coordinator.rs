@@ -38,9 +38,11 @@ impl GroupCoordinator {
         &self.runtime
     }
 
-    /// Queues an operation, unless its group id is empty. Old consumers commit with that id by
-    /// default, so Kafka lets them commit and fetch offsets, and lets tools describe and delete
-    /// that group. It can have no members.
+    /// Queues an operation, or fails with INVALID_GROUP_ID if its group id is empty.
+    ///
+    /// Not every operation uses this check. Old consumers commit with an empty group id by default,
+    /// so Kafka allows committing and fetching offsets, DescribeGroups and DeleteGroups for that
+    /// group. It just cannot have members.
     async fn submit_to_named_group<T: Send + 'static>(
         &self,
         key: OperationKey,

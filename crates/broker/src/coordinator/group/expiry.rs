@@ -95,8 +95,8 @@ fn cleanup_records(
     let mut has_offsets_left = !pending.is_empty();
     for (topic, partitions) in &group.offsets {
         for (partition, offset) in partitions {
-            // Skip an offset that a transaction is about to commit. A record for this partition
-            // would replace the offset of the open transaction.
+            // Skip a partition for which an open transaction has an offset. Any record written here
+            // would be later in the log, and so would supersede that offset.
             if !pending.is_empty() && pending.contains(&(topic.clone(), *partition)) {
                 continue;
             }
@@ -119,8 +119,8 @@ fn cleanup_records(
             {
                 // Versions 0 to 3 of Kafka's record have no topic id, so a log that Kafka wrote can
                 // have such offsets. Add the id, so that a later topic of the same name does not
-                // inherit the offset. The record of an offset with an expiry time has no room for
-                // an id.
+                // inherit the offset. An offset with an expiry time is left alone, because the only
+                // record version with that field has no topic id.
                 let offset = OffsetCommitValue { topic_id: existing.id, ..offset.clone() };
                 records.push(GroupRecord::Offset(key(), Some(offset)));
             }
@@ -193,6 +193,7 @@ impl Retention {
         };
 
         match offset.expire_timestamp {
+            // Only a commit with its own retention time has an expiry time.
             ..0 => since <= now_ms.saturating_sub(retention_ms),
             expires_at => expires_at <= now_ms,
         }

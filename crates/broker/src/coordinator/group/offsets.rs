@@ -14,7 +14,7 @@ use super::state::{GroupOffsets, GroupShardState, GroupState, MAX_STATE_BYTES, n
 use super::{classic_membership, consumer_membership};
 use crate::coordinator::runtime::{Responder, TransactionalWrite, TxnMarker, warn_of_full_memory};
 
-/// The metadata of an existing offset can grow to this size although the memory is full.
+/// Even when the memory is full, the metadata of an existing offset may grow to this size.
 const SMALL_METADATA_BYTES: usize = 64;
 
 /// Partitions by topic.
@@ -24,7 +24,7 @@ pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 #[derive(Debug)]
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
-    /// The topics that these names mean for the coordinator. A deleted topic is missing, even if
+    /// The id of each topic name, as the coordinator knows it. A deleted topic is missing, even if
     /// the MetadataCache still has it.
     pub(crate) topic_ids: BTreeMap<String, Uuid>,
     /// The topics and partitions that have offsets in open transactions.
@@ -58,8 +58,8 @@ pub(super) fn commit(
     }
 
     for OffsetToCommit { topic, partition, value } in offsets {
-        // If the topic was deleted since the request was checked, the commit counts as earlier
-        // than that deletion.
+        // The topic may have been deleted since the request was checked. The offset is then dropped
+        // without an error, as if the commit had come just before the deletion.
         if is_of_existing_topic(context.cluster, &topic, &value) {
             let key = OffsetCommitKey { group: group.clone(), topic, partition };
             context.write(GroupRecord::Offset(key, Some(value)));
@@ -122,8 +122,9 @@ fn has_room_for(
         offset.value.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES)
     };
 
-    // A transaction needs memory even to replace existing offsets. It gets a reserve, so that new
-    // groups cannot stop a running application.
+    // A transaction needs memory even to replace existing offsets, because both values are kept
+    // until it ends. Such a commit may exceed the limit by a quarter, so that new groups cannot
+    // stop a running application.
     let reserve = if offsets.iter().any(is_new) { 0 } else { MAX_STATE_BYTES / 4 };
     let added = offsets.iter().filter(|offset| is_transactional || is_new(offset));
     let new_bytes: usize =
@@ -205,6 +206,7 @@ pub(super) fn delete_offsets(
         return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
     }
 
+    // The topics to which members subscribe, or None if their subscriptions cannot be read.
     let subscribed: Option<BTreeSet<String>> = match classic.filter(|classic| !classic.is_empty()) {
         None => {
             let consumer = group.and_then(|group| group.consumer.as_ref());
@@ -243,7 +245,7 @@ pub(super) fn delete_offsets(
     context.respond(to, Ok(responses));
 }
 
-/// Deletes a group that has no members, with its offsets. A share group is not found.
+/// Deletes a group that has no members, with its offsets. A share group gets GROUP_ID_NOT_FOUND.
 pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, group_id: &str) {
     let known = context.state.groups.get(group_id).filter(|group| group.share.is_none());
     if context.transient.has_members(group_id)

@@ -143,7 +143,8 @@ fn decode_consumer(
         }
         ConsumerGroupMemberMetadataKey::RECORD_TYPE => {
             let key = ConsumerGroupMemberMetadataKey::decode(key, KEY_VERSION)?;
-            // The protocols of a classic member stay slices of this copy.
+            // Decode from a copy. The protocols of a classic member are slices of the value, and
+            // would otherwise keep the whole batch in memory.
             let member: Option<ConsumerMember> =
                 decode_value(value.as_deref().map(Bytes::copy_from_slice))?;
             (key.group_id, ConsumerGroupRecord::Member(key.member_id, member.map(Box::new)))

@@ -48,8 +48,9 @@ impl GroupState {
         self.consumer.as_ref().is_some_and(|group| !group.members.is_empty())
     }
 
-    /// Returns the record of an empty group, if this group consists only of offsets. With it, the
-    /// group outlasts the deletion of its last offset until the next expiry, as in Kafka.
+    /// Returns the record of an empty classic group, if this group consists only of offsets. Such a
+    /// group would disappear with its last offset. Writing the record keeps it until the next
+    /// cleanup of expired groups, as in Kafka.
     pub(super) fn placeholder(&self, group_id: &str) -> Option<GroupRecord> {
         let has_only_offsets =
             self.classic.is_none() && self.consumer.is_none() && self.share.is_none();
@@ -184,7 +185,8 @@ impl GroupShardState {
         }
     }
 
-    /// Changes a part of a group that exists as long as it has records.
+    /// Changes the `consumer` or `share` part of a group, whichever `slot` selects, and updates the
+    /// memory estimate. The part is created for its first record, and removed with its last one.
     fn change_part<T: Default>(
         &mut self,
         group_id: &str,
@@ -232,7 +234,8 @@ impl GroupShardState {
     }
 }
 
-/// Estimates the memory of a new offset, with its group and topic.
+/// Estimates the memory of a new offset in the worst case, in which its group and its topic are new
+/// too.
 pub(super) fn new_offset_bytes(group_id: &str, topic: &str, offset: &OffsetCommitValue) -> usize {
     2 * MAP_BYTES + group_id.len() + topic.len() + offset_bytes(offset)
 }
@@ -307,7 +310,8 @@ impl PendingOffsets {
         before.map(|before| before.offset)
     }
 
-    /// Notes a commit or a tombstone outside of transactions.
+    /// Marks the pending offsets of a partition as superseded, because a non-transactional commit
+    /// or a tombstone follows them in the log.
     pub(super) fn supersede(&mut self, key: &OffsetCommitKey) {
         if self.commits.is_empty() {
             return;

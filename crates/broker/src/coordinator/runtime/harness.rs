@@ -22,8 +22,8 @@ use crate::metadata_cache::SHARE_STATE_TOPIC;
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The state is compared with the log after each of the first writes, and then after every
-/// hundredth: each comparison replays the whole log.
+/// The state is compared with the log after each of this many first writes. Later it is compared
+/// only once per this many writes, because each comparison replays the whole log.
 const EACH_COMPARED: usize = 100;
 
 /// A shard, its log and its time.
@@ -87,7 +87,8 @@ where
         self.coordinator_epoch += 1;
         let state = self.compacted(false);
         assert_eq!(state, self.replayed.state);
-        assert_eq!(state, self.compacted(true), "without tombstones");
+        let without_tombstones = true;
+        assert_eq!(state, self.compacted(without_tombstones), "without tombstones");
 
         self.shard = LoadedShard::new(state, MAX_BATCH_BYTES);
         self.responses = DeferredResponses::new(self.log_end);

@@ -28,7 +28,8 @@ const RELOAD_BACKOFF: Duration = Duration::from_secs(10);
 /// its first operations.
 const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
 
-/// The errors with which the log refuses a write for the state of its producer.
+/// The errors with which the log refuses a transactional write because of its producer's epoch or
+/// state. They are passed on to the client unchanged.
 const TRANSACTION_ERRORS: [ErrorCode; 3] = [
     ErrorCode::INVALID_PRODUCER_EPOCH,
     ErrorCode::INVALID_TXN_STATE,
@@ -62,7 +63,8 @@ pub(super) struct PartitionTask<S: CoordinatorShard> {
     pub(super) led_since: i32,
     pub(super) deps: Arc<RuntimeDeps<S>>,
     pub(super) queue: mpsc::Receiver<Operation<S>>,
-    /// Puts the results of blocking work into `queue`.
+    /// A sender to this task's own `queue`, for the results of blocking work. It is weak, so that
+    /// it does not keep the queue open.
     pub(super) own_queue: mpsc::WeakSender<Operation<S>>,
     pub(super) status: watch::Sender<LoadStatus>,
     /// Limits how many partitions are loaded at the same time.
@@ -192,7 +194,8 @@ impl<S: CoordinatorShard> PartitionTask<S> {
     /// nothing about them.
     fn current_high_watermark(&self) -> i64 {
         let high_watermark = self.partition.high_watermark();
-        // Read after the high watermark: if the role is unchanged now, it was unchanged then.
+        // Check the role after reading the high watermark. If this broker still leads in the same
+        // epoch, it also did when the high watermark was read.
         if self.partition.leads_since() == Some(self.led_since) { high_watermark } else { -1 }
     }
 
@@ -284,8 +287,8 @@ fn next_write<S: CoordinatorShard>(
     let mut count = 0;
     for decision in turn {
         let batches = decision.batches.as_deref().unwrap_or_default();
-        // The log may refuse a transactional write for its producer, which must not affect the
-        // others.
+        // A transactional write is appended alone. The log may refuse it because of its producer's
+        // epoch, which must not fail the other decisions.
         let needs_own_write =
             count > 0 && turn[0].transaction().or(decision.transaction()).is_some();
         let is_full = !records.is_empty() && records.len() + batches.len() > max_bytes;
@@ -371,15 +374,16 @@ pub(super) enum LoadError {
 pub(super) fn load<S: CoordinatorShard>(
     partition: &Partition,
 ) -> Result<(S::State, i64), LoadError> {
-    // One view for all reads: compaction could otherwise remove the tombstone or the marker of a
-    // record that was read already.
+    // Use one view of the log for all reads. Otherwise compaction could remove the tombstone or the
+    // marker of a record that was already read, and the loaded state would keep that record.
     let log = partition.reader().view();
     let mut offset = log.log_start_offset();
     let end = log.log_end_offset();
 
     let mut loading = Loading::<S>::default();
     while offset < end {
-        let read = log.read(offset, READ_CHUNK_BYTES, end, true);
+        let min_one_batch = true;
+        let read = log.read(offset, READ_CHUNK_BYTES, end, min_one_batch);
         let read = read.map_err(|source| LoadError::Log { offset, source })?;
         if read.next_offset <= offset {
             return Err(LoadError::Short { offset, end });

@@ -27,8 +27,8 @@ const WORK_THREADS: usize = 2;
 
 /// The coordinators of an internal topic on this broker.
 ///
-/// There is one task for each partition that this broker leads. The tasks are compared with the
-/// list of such partitions after each change of a role, and when a request finds that they differ.
+/// There is one task for each partition that this broker leads. Tasks are started and stopped after
+/// each change of leadership, and also when a request finds its task missing or outdated.
 pub(crate) struct CoordinatorRuntime<S: CoordinatorShard> {
     shards: Mutex<BTreeMap<i32, RunningShard<S>>>,
     deps: Arc<RuntimeDeps<S>>,
@@ -123,8 +123,9 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     }
 
     /// Queues an operation on a partition, and returns its pending response.
-    /// Await this in the order of a connection's requests, and the response later.
-    /// It waits only while the queue is full.
+    ///
+    /// The future waits only while the queue is full. To keep the requests of a connection in
+    /// order, await it before handling the next request; the response can be awaited later.
     ///
     /// The response is NOT_COORDINATOR when this broker does not lead the partition, and
     /// COORDINATOR_LOAD_IN_PROGRESS at once while its log is read.

@@ -29,8 +29,8 @@ pub(crate) trait CoordinatorShard: Sized + Send + 'static {
     type Record: CoordinatorRecord;
     /// The state that the log gives. It is the same for every leader of the partition.
     type State: Default + Send;
-    /// State that is not in the log, such as waiting requests and sessions. It may contain changes
-    /// whose write was refused, so operations must check `State` first.
+    /// State that is not in the log, such as waiting requests and sessions. It is not rolled back
+    /// when a write is refused, so operations must check `State` first.
     type Transient: Default + Send;
     /// Identifies a timer.
     type Timer: Ord + Clone + Debug + Send;
@@ -304,8 +304,8 @@ impl TxnMarker {
     }
 }
 
-/// What an operation writes for a transaction. It is appended alone, because the log may refuse it
-/// for its epoch.
+/// What an operation writes for a transaction. It is never appended together with the records of
+/// other operations, because the log may refuse it for an outdated epoch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum TransactionalWrite {
     /// The records of the operation, which take effect with a commit marker.
@@ -366,12 +366,12 @@ impl<T: Ord + Clone> Timers<T> {
     }
 }
 
-/// The length to which an id is shortened in the log. A client chooses it, and can send up to 32
-/// KB.
+/// The length to which an id is truncated in a warning. A client chooses the id, and can send up to
+/// 32 KB.
 const MAX_ID_BYTES: usize = 256;
 
-/// Logs that a group or a transactional id was refused. The rate is limited for the process,
-/// because its brokers share the log.
+/// Warns that a group or a transactional id was refused for lack of memory. One rate limit covers
+/// all brokers in the process, because their warnings go to the same output.
 pub(crate) fn warn_of_full_memory(id: &str, limit: usize, message: &str) {
     static WARNINGS: LazyLock<PeerLog> = LazyLock::new(PeerLog::new);
     if let Some(suppressed) = WARNINGS.admit(Instant::now()) {

@@ -203,15 +203,17 @@ fn encode<S: CoordinatorShard>(
     Ok(batches.freeze())
 }
 
-/// Replicated keys are first removed from `ends` when it reaches this size.
+/// The smallest size at which keys whose records are replicated are removed from
+/// [`DeferredResponses::ends`].
 const FIRST_PRUNE: usize = 1_024;
 
 /// The responses of one partition that wait for the high watermark to advance. Kafka:
 /// `DeferredEventQueue`.
 pub(super) struct DeferredResponses {
     high_watermark: i64,
-    /// The log end offset when the partition was loaded. Records before it may not be replicated
-    /// yet.
+    /// The offset that every response waits for, whatever its key. It starts as the log end offset
+    /// at loading, because the loaded records may not be replicated yet. Each write with
+    /// [`OperationKey::All`] advances it.
     loaded_end: i64,
     /// The current log end offset.
     log_end: i64,
@@ -219,6 +221,7 @@ pub(super) struct DeferredResponses {
     /// missing. A response waits for its own key only, so a stalled follower does not delay
     /// heartbeats of groups that write nothing.
     ends: BTreeMap<String, i64>,
+    /// The size of `ends` at which its replicated keys are next removed.
     prune_at: usize,
     /// The waiting responses with their deadlines, by the high watermark that they need.
     waiting: BTreeMap<i64, Vec<(Instant, SendResponse)>>,

@@ -16,7 +16,8 @@ use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord};
 /// Both values have only this version.
 const VERSION: i16 = 0;
 
-/// A partition in a share group. Its text is the key of FindCoordinator.
+/// A partition in a share group. Its `Display` form, `group:topicId:partition`, is the key in a
+/// FindCoordinator request.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SharePartitionKey {
     pub(crate) group_id: String,
@@ -69,8 +70,8 @@ impl OffsetRanges<SavedDelivery> {
     }
 }
 
-/// Converts `OffsetRanges<SavedDelivery>` to a list of `StateBatch`. Each message has its own type
-/// of that name.
+/// Converts `OffsetRanges<SavedDelivery>` to a list of `StateBatch`. This is a macro because each
+/// message has its own type of that name.
 macro_rules! to_state_batches {
     ($message:ident, $ranges:expr) => {
         $ranges
@@ -142,7 +143,10 @@ impl CoordinatorRecord for ShareStateRecord {
     }
 }
 
-/// A value for each offset; at first the default. Each key is an offset at which the value changes.
+/// Maps every offset to a value, which is `T::default()` until it is set.
+///
+/// Only the offsets at which the value changes are stored. For example, `{5: A, 8: default}` means
+/// that offsets 5 to 7 have the value `A`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct OffsetRanges<T>(BTreeMap<i64, T>);
 
@@ -151,6 +155,7 @@ impl<T: Copy + Default + PartialEq> OffsetRanges<T> {
     pub(crate) fn split(&self, offsets: Range<i64>) -> impl Iterator<Item = (Range<i64>, T)> {
         let mut rest = offsets;
         std::iter::from_fn(move || {
+            // Take the first remaining offset. Its range ends at the next key, or with `offsets`.
             let start = rest.next()?;
             rest.start = self.0.range(rest.clone()).next().map_or(rest.end, |(next, _)| *next);
             Some((start..rest.start, self.get(start)))

@@ -136,8 +136,8 @@ impl StateOperation for WriteShareGroupStateRequest {
         if input.leader_epoch < state.leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
-        // A leader's read stores its epoch in the state. So a leader with a higher epoch must have
-        // read an earlier state that has since been deleted.
+        // A leader reads the state before it writes, and that read stores its epoch. So if its
+        // epoch is higher than the stored one, the state that it read has since been replaced.
         if input.leader_epoch > state.leader_epoch || input.state_epoch != state.state_epoch {
             return Err(ErrorCode::FENCED_STATE_EPOCH);
         }

@@ -14,7 +14,8 @@ use crate::configs::ShareStateTopicConfig;
 use crate::coordinator::runtime::{CoordinatorShard, Responder, ShardContext};
 use crate::metadata_cache::SHARE_STATE_TOPIC;
 
-/// The start offset before the first fetch, which applies share.auto.offset.reset.
+/// The start offset of a partition that the group has not fetched yet. The first fetch replaces it
+/// according to share.auto.offset.reset.
 pub(crate) const NO_START_OFFSET: i64 = -1;
 /// How many snapshots one operation writes, so that it does not delay requests.
 const SNAPSHOTS_AT_ONCE: usize = 1_000;
@@ -114,7 +115,8 @@ impl CoordinatorShard for ShareShard {
                 states.insert(key, state);
             }
             ShareStateRecord::Update(key, update) => {
-                // Ignore updates at the start of a pruned log. A later snapshot includes them.
+                // Pruning may have removed the snapshot before this update. The update can then be
+                // ignored, because a later snapshot includes it.
                 let Some(state) = states.get_mut(&key) else { return };
                 state.merge(update.start_offset, &from_state_batches!(update.state_batches));
                 state.leader_epoch = state.leader_epoch.max(update.leader_epoch);
@@ -130,8 +132,8 @@ impl CoordinatorShard for ShareShard {
     }
 }
 
-/// Writes snapshots of the next states, and tombstones for those of deleted topics. The response
-/// has their keys.
+/// Writes snapshots of up to [`SNAPSHOTS_AT_ONCE`] states whose keys follow `after`. A state of a
+/// deleted topic gets a tombstone instead. The response has the keys of all these states.
 pub(crate) fn snapshot_after(
     context: &mut ShareContext<'_>,
     to: Responder<Vec<SharePartitionKey>>,

@@ -91,10 +91,11 @@ impl TransactionCoordinator {
             .await
     }
 
-    /// Whether this broker has lost the role in which it decided a transaction.
+    /// Whether this broker is no longer the coordinator in the epoch in which the transaction was
+    /// decided or loaded.
     pub(crate) fn is_deposed(&self, decided: &DecidedTransaction) -> bool {
-        // A broker that has just started gets its roles before its metadata, and does not know the
-        // id's partition yet.
+        // A broker that has just started becomes a leader before it gets its metadata. It does not
+        // know the id's partition yet, but that does not mean that it has lost the role.
         let Some(partition) = self.runtime.partition_for(&decided.id) else { return false };
         self.runtime.coordinator_epoch(partition) != Some(decided.coordinator_epoch)
     }

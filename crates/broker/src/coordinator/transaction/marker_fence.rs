@@ -1,8 +1,9 @@
 //! [`MarkerFence`]: refuses a WriteTxnMarkers request that arrives after its own retry.
 //!
-//! Below transaction version 2, such a late marker has the epochs of the producer's next
-//! transaction, and would end it. Kafka has no protection against that. Here the sender counts its
-//! failed requests, and sends the count in its client id.
+//! Below transaction version 2, the producer's epoch stays the same from one transaction to the
+//! next. So a late marker would end the producer's next transaction. Kafka has no protection
+//! against that. Here the sender counts its failed requests, and sends the count in its client id.
+//! The receiver refuses a request with a lower count than it has already seen.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use parking_lot::Mutex;
 
 const CLIENT_ID_PREFIX: &str = "milena-broker-markers:";
 
-/// Both sides of the fence on one broker.
+/// The state of one broker, both as a sender and as a receiver of markers.
 #[derive(Debug, Default)]
 pub(crate) struct MarkerFence {
     /// The failed requests to each leader.
@@ -39,7 +40,8 @@ impl MarkerFence {
         *self.own_failures.lock().entry(leader).or_default() += 1;
     }
 
-    /// Notes another broker's request. Returns false if that broker may have repeated it already.
+    /// Notes another broker's request. Returns false if a later attempt of that broker has already
+    /// arrived. A client id without a count is always admitted.
     pub(crate) fn admit(&self, client_id: &str) -> bool {
         let fields = client_id.strip_prefix(CLIENT_ID_PREFIX).unwrap_or_default().split(':');
         let numbers: Vec<i64> = fields.flat_map(str::parse).collect();

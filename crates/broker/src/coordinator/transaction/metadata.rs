@@ -12,7 +12,8 @@ use milena_storage::TopicPartition;
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
 use crate::coordinator::runtime::{CoordinatorRecord, EncodedRecord, ProducerInstance};
 
-/// The highest epoch that a producer gets. The one above it is reserved for markers.
+/// The highest epoch that a producer gets. `i16::MAX` is reserved for markers, which may need an
+/// epoch above the producer's to fence it.
 pub(crate) const LAST_EPOCH: i16 = i16::MAX - 1;
 /// The timeout of a producer that takes part in a two-phase commit (KIP-939).
 pub(super) const NO_TIMEOUT: i32 = i32::MAX;
@@ -125,6 +126,7 @@ impl TransactionMetadata {
             ProducerInstance { id, epoch: epoch @ 1.. } => {
                 sender == ProducerInstance::new(id, epoch - 1)
             }
+            // Epoch 0 follows the last epoch of the previous producer id.
             _ => self.previous_producer_id == Some(sender.id) && sender.epoch == LAST_EPOCH,
         }
     }

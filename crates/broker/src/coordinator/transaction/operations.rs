@@ -30,7 +30,7 @@ pub(crate) struct InitProducer {
     pub(crate) sender: Option<ProducerInstance>,
     /// Whether an open transaction stays open, so that the new instance can end it (KIP-939).
     pub(crate) keeps_transaction: bool,
-    /// An unused producer id, in case that one is needed.
+    /// An unused producer id. It is taken if the transactional id is new or has run out of epochs.
     pub(crate) new_id: i64,
 }
 
@@ -65,7 +65,8 @@ pub(crate) struct EndTransaction {
     pub(crate) commit: bool,
     /// Whether the producer gets a new epoch (transaction version 2).
     pub(crate) is_v2: bool,
-    /// An unused producer id. Required if the sender has [`LAST_EPOCH`] and gets a new one.
+    /// An unused producer id. Required if the sender has [`LAST_EPOCH`] and `is_v2` bumps the
+    /// epoch.
     pub(crate) new_id: Option<i64>,
 }
 
@@ -78,6 +79,7 @@ pub(super) fn init_producer(
     let config = &context.config.broker;
     let max_timeout_ms = i32::try_from(config.max_timeout.as_millis()).unwrap_or(i32::MAX);
     let timeout_ms = match init.timeout_ms {
+        // Stay below NO_TIMEOUT, which marks a two-phase commit.
         Some(ms) if (1..=max_timeout_ms).contains(&ms) => ms.min(NO_TIMEOUT - 1),
         Some(_) => return Err(ErrorCode::INVALID_TRANSACTION_TIMEOUT),
         None => NO_TIMEOUT,
@@ -91,7 +93,8 @@ pub(super) fn init_producer(
         return Ok(InitializedProducer { producer, ongoing: None });
     };
 
-    // A sender with another epoch is accepted only if it may have missed its new one.
+    // A sender with an outdated epoch is fenced, unless it may just not have learned its new epoch:
+    // the response was lost, or its transaction timed out.
     if let Some(sender) = init.sender
         && sender != current.client()
     {
@@ -186,6 +189,8 @@ pub(super) fn end_transaction(
         context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?.clone();
     let status = metadata.status;
 
+    // With transaction version 2, ending a transaction bumps the epoch. So a retried EndTxn has the
+    // epoch before the current one.
     let may_be_repetition = if end.is_v2 {
         metadata.is_one_epoch_behind(end.sender)
     } else {
@@ -212,7 +217,8 @@ pub(super) fn end_transaction(
         metadata.bump_epoch();
         metadata.replace_exhausted_id(end.new_id);
     } else if metadata.next_producer.is_some() {
-        // The markers of a kept transaction must fence the instance that has begun it.
+        // A new instance has kept this transaction (KIP-939). Bump the epoch in the markers, so
+        // that they fence the old instance, which began it.
         metadata.producer.epoch = metadata.producer.epoch.saturating_add(1);
     }
 
@@ -243,6 +249,7 @@ fn repeat_end(
     if metadata.status.is_committed() != Some(end.commit) {
         return Err(ErrorCode::INVALID_TXN_STATE);
     }
+    // A new instance has aborted the transaction, so the sender must not learn the new epoch.
     if context.transient.last_producers.get(id) == Some(&ProducerInstance::NONE) {
         return Err(ErrorCode::PRODUCER_FENCED);
     }
@@ -250,7 +257,8 @@ fn repeat_end(
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }
 
-    // The timeout may have used the last epoch.
+    // The abort after a timeout bumps the epoch too, and may have used up the last one. The
+    // producer then needs a new id.
     if metadata.replace_exhausted_id(end.new_id) {
         metadata.complete();
         write_state(context, id, Some(metadata.clone()), Some(end.sender));
@@ -284,12 +292,14 @@ pub(super) fn pending_markers(
     Ok((marker, partitions.cloned().collect()))
 }
 
-/// Frees the id after all markers were written. The shard repeats a refused write by itself.
+/// Writes the Complete record after all markers were written, so that the id can begin its next
+/// transaction. This runs as a timer, which retries the write if it is refused.
 pub(super) fn complete_transaction(
     context: &mut TransactionContext<'_>,
     id: &str,
     coordinator_epoch: i32,
 ) -> Result<(), ErrorCode> {
+    // Called only for its check that the transaction still awaits completion in this epoch.
     pending_markers(context, id, coordinator_epoch)?;
     TransactionShard::on_timer(context, TransactionTimer::Complete(id.to_owned()));
     Ok(())

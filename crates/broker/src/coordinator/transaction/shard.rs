@@ -14,7 +14,7 @@ use crate::tasks::MAX_TIMEOUT;
 
 /// Pause before a timer runs again because its record could not be written.
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// Estimated memory of an id with its timer, without the copies of its text.
+/// Estimated memory of a transactional id with its timer, without the strings that hold the id.
 const ENTRY_BYTES: usize = 500;
 /// Estimated memory of a partition in a transaction, without the name of its topic.
 const PARTITION_BYTES: usize = 64;
@@ -28,7 +28,8 @@ pub(crate) struct TransactionShard;
 #[derive(Debug, Clone)]
 pub(crate) struct TransactionShardConfig {
     pub(crate) broker: TransactionConfig,
-    /// Gets each transaction that needs markers. An id has at most one, which bounds the queue.
+    /// Receives each transaction that needs markers. The channel can be unbounded, because a
+    /// transactional id has at most one such transaction.
     pub(crate) decided: UnboundedSender<DecidedTransaction>,
 }
 
@@ -48,9 +49,11 @@ pub(crate) struct TransactionShardState {
 
 #[derive(Debug, Default)]
 pub(crate) struct TransactionTransient {
-    /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka:
-    /// `lastProducerEpoch`. The entry is [`ProducerInstance::NONE`] while a new instance takes
-    /// over, so that the old instance cannot obtain the new epoch, not even by aborting.
+    /// For each transactional id, the producer that may not know its new epoch yet, and may ask for
+    /// it with InitProducerId. Kafka: `lastProducerEpoch`.
+    ///
+    /// The entry is [`ProducerInstance::NONE`] while a new instance takes over, so that the old
+    /// instance cannot obtain the new epoch, not even by aborting.
     pub(super) last_producers: BTreeMap<String, ProducerInstance>,
 }
 
@@ -111,6 +114,7 @@ impl CoordinatorShard for TransactionShard {
                 );
                 abort_and_fence(context, id, &metadata, Some(metadata.client()));
             }
+            // The id has been unused for transactional.id.expiration.ms: write its tombstone.
             _ => write_state(context, id, None, None),
         }
 

@@ -18,7 +18,8 @@ use crate::coordinator::group::description::{GroupDescription, MemberDescription
 use crate::coordinator::runtime::Responder;
 use crate::tasks::MAX_TIMEOUT;
 
-/// The shortest wait for a static member when no joined member can become the leader.
+/// The shortest time by which a rebalance is extended when the group has only static members and
+/// none of them has joined, so that it has no leader.
 const MIN_WAIT_FOR_LEADER: Duration = Duration::from_secs(1);
 
 /// A response that is ready to be sent, with the responder of its request.
@@ -90,7 +91,7 @@ pub(crate) struct ClassicGroup {
     pending_write: Option<PendingWrite>,
     responses: Vec<GroupResponse>,
     memory: GroupMemory,
-    /// Counts the group itself and its id.
+    /// Counts the group and its id against the memory limit, until the group is dropped.
     _held: HeldBytes,
 }
 
@@ -166,8 +167,9 @@ impl ClassicGroup {
         if !group.members.is_empty() {
             group.state = ClassicGroupState::Stable { sync_until: now };
             if group.leader.is_none() {
-                // The record is from a downgrade, and the partitions of the member that left have
-                // no owner.
+                // Only a downgrade from a consumer group writes a record with members but no
+                // leader. A rebalance is needed, because the partitions of the member that left
+                // have no owner.
                 group.prepare_rebalance(ErrorCode::REBALANCE_IN_PROGRESS, now);
             }
         }
@@ -208,8 +210,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Returns each member's metadata for the group's protocol. Before the group has one, for the
-    /// member's first protocol.
+    /// Returns each member's metadata for the group's protocol. If the group has not chosen a
+    /// protocol yet, the member's first protocol is used.
     pub(crate) fn subscriptions(&self) -> impl Iterator<Item = &Bytes> {
         self.members.values().filter_map(|member| {
             let chosen =
@@ -277,7 +279,8 @@ impl ClassicGroup {
         self.pending_write.take()
     }
 
-    /// Whether an instance has this member id, and no pending write stores it.
+    /// Whether `member_id` is the current id of this static member, and no write of the group's
+    /// record is pending that would put it into the log.
     pub(crate) fn has_unwritten_id(&self, instance_id: &str, member_id: &str) -> bool {
         self.pending_write.is_none() && self.check_instance(Some(instance_id), member_id).is_ok()
     }
@@ -294,6 +297,8 @@ impl ClassicGroup {
         outcome: Result<(), ErrorCode>,
         now: Instant,
     ) {
+        // As in Kafka, a member is not told that the group's record is too large: JoinGroup and
+        // SyncGroup have no such error.
         let outcome = outcome.map_err(|error| match error {
             ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
                 ErrorCode::UNKNOWN_SERVER_ERROR
@@ -355,6 +360,7 @@ impl ClassicGroup {
 
         match self.state {
             ClassicGroupState::PreparingRebalance { until, initial } if until <= now => {
+                // If new members have arrived during the initial delay, wait once more for others.
                 if let Some(initial) = initial
                     && initial.has_newcomers
                     && now < initial.latest
@@ -381,6 +387,7 @@ impl ClassicGroup {
     pub(crate) fn remove_silent(&mut self, silent_after: Duration, now: Instant) {
         self.pending.retain(|_, pending| now - pending.since < silent_after);
         let is_silent = |member: &Member| {
+            // The member's last request set `expires` to one session timeout later.
             let heard_at = member.expires - member.session_timeout;
             !member.waits() && now.saturating_duration_since(heard_at) >= silent_after
         };
@@ -522,7 +529,8 @@ impl ClassicGroup {
         if let Some(instance) = &leaving.instance_id {
             match self.instances.get(instance) {
                 None => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
-                Some(own) if id.is_empty() || *own == id => id.clone_from(own),
+                // An admin client removes a static member by its instance id alone.
+                Some(current_id) if id.is_empty() || *current_id == id => id.clone_from(current_id),
                 Some(_) => return Err(ErrorCode::FENCED_INSTANCE_ID),
             }
         }
@@ -611,8 +619,8 @@ impl ClassicGroup {
             return inconsistent;
         }
 
-        // As in Kafka, a member that joins again must also share a protocol with its own last
-        // request.
+        // The member needs a protocol that all current members support. As in Kafka, a member that
+        // joins again is one of them, with the protocols of its previous JoinGroup.
         let all_know = |name: &str| self.members.values().all(|member| member.knows(name));
         if join.protocols.iter().any(|(name, _)| all_know(name)) { Ok(()) } else { inconsistent }
     }
@@ -724,8 +732,8 @@ impl ClassicGroup {
                 }
                 self.begin_generation_if_complete(now);
             }
-            // The first rebalance waits only for its delay, and not for clients that have got a
-            // member id without using it.
+            // The first rebalance waits only for group.initial.rebalance.delay.ms, not for pending
+            // members. So without a delay, the generation begins at once.
             ClassicGroupState::Empty if delay.is_zero() => self.begin_generation(now),
             ClassicGroupState::Empty => {
                 let latest = now + self.rebalance_timeout().max(delay);
@@ -918,6 +926,7 @@ impl ClassicGroup {
         }
     }
 
+    /// Removes the members for which `is_gone` is true. Returns whether there were any.
     fn remove_without_rebalance(&mut self, is_gone: impl Fn(&Member) -> bool) -> bool {
         let ids: Vec<String> = self
             .members

@@ -83,7 +83,8 @@ impl Member {
         self.joining.as_ref().is_some_and(|joining| !joining.is_closed())
     }
 
-    /// Whether a request of the member waits for its response, on an open connection.
+    /// Whether a JoinGroup or SyncGroup of the member waits for its response, on an open
+    /// connection.
     pub(super) fn waits(&self) -> bool {
         self.has_joined() || self.syncing.as_ref().is_some_and(|syncing| !syncing.is_closed())
     }
@@ -216,7 +217,7 @@ pub(crate) struct MemberInGeneration {
     pub(crate) supports_member_epochs: bool,
 }
 
-/// The limit for all groups of one partition of `__consumer_offsets`.
+/// The memory limit for all classic groups of one partition of `__consumer_offsets`.
 pub(crate) const MAX_BYTES: usize = 32 << 20;
 /// The limit for the metadata of one member. A group's record must fit into one batch, which has
 /// the same limit by default.
@@ -229,7 +230,7 @@ pub(super) const MAX_PROTOCOL_TYPE_BYTES: usize = 255;
 #[derive(Debug, Default, Clone)]
 pub(crate) struct GroupMemory(Arc<AtomicUsize>);
 
-/// Bytes that are counted until this is dropped.
+/// A share of [`GroupMemory`], which is released when this value is dropped.
 #[derive(Debug)]
 pub(super) struct HeldBytes {
     memory: GroupMemory,

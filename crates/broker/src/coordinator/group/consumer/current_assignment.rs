@@ -72,8 +72,8 @@ impl CurrentAssignment {
         self.state == ReconciliationState::Stable && self.epoch == target_epoch
     }
 
-    /// Returns the assignment that is kept for the next process of a static member. That process
-    /// has nothing to revoke.
+    /// Returns the assignment that a static member gets when it restarts. The new process owns no
+    /// partitions yet, so it has nothing to revoke.
     pub(crate) fn for_successor(&self, epoch: i32) -> Self {
         Self {
             epoch,
@@ -82,8 +82,9 @@ impl CurrentAssignment {
         }
     }
 
-    /// Returns the next step towards `target`: first the member revokes partitions, then it gets
-    /// the epoch and the free partitions.
+    /// Returns the next step towards `target`. The member first revokes the partitions that are not
+    /// in the target. Only then does it get `target_epoch`, and those partitions of the target that
+    /// no other member holds.
     pub(crate) fn next(
         &self,
         target_epoch: i32,
@@ -117,7 +118,8 @@ impl CurrentAssignment {
 
         let mut state = ReconciliationState::Stable;
         for partition in target.iter().filter(|partition| !self.assigned.contains_key(partition)) {
-            // A partition that this member has just revoked can be in its target again.
+            // `is_held` also counts the partitions that this member has just finished revoking. If
+            // one of them is in its target again, there is no other member to wait for.
             if is_held(partition) && !self.revoking.contains_key(partition) {
                 state = ReconciliationState::UnreleasedPartitions;
             } else {

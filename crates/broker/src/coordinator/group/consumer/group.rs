@@ -62,8 +62,8 @@ impl ConsumerGroupRecord {
 /// A group of the consumer protocol: the last record of each key. Only [`replay`](Self::replay)
 /// changes it.
 ///
-/// The maps are persistent, so a clone takes constant time. An operation applies its records to a
-/// clone while it decides.
+/// The maps are persistent data structures, so a clone takes constant time. This lets an operation
+/// try out its records on a clone before they are written (see `GroupDraft`).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ConsumerGroup {
     metadata: Option<ConsumerGroupMetadataValue>,
@@ -209,8 +209,8 @@ impl ConsumerGroup {
         ])
     }
 
-    /// Applies a record. The order of records with different keys does not matter, because
-    /// compaction changes it.
+    /// Applies a record. The result must not depend on the order of records with different keys,
+    /// because compaction keeps only the last record of each key.
     pub(crate) fn replay(&mut self, record: ConsumerGroupRecord) {
         let index = &mut self.index;
         match record {
@@ -247,7 +247,8 @@ impl ConsumerGroup {
     }
 }
 
-/// Sums over the records of a group, so that a heartbeat does not read all members.
+/// Counts and lookup tables that are derived from the records of a group, so that a heartbeat need
+/// not read all members.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct GroupIndex {
     /// Member ids by instance id.
@@ -264,8 +265,8 @@ struct GroupIndex {
 }
 
 impl GroupIndex {
-    /// Replaces or removes an entry of `map`. Calls `count` with −1 for the old value, then with 1
-    /// for the new one.
+    /// Replaces or removes an entry of `map`, and keeps the index up to date: `count` is called
+    /// with −1 to subtract the old value, then with 1 to add the new one.
     fn replace<V>(
         &mut self,
         map: &mut Map<String, V>,
@@ -333,7 +334,8 @@ fn count<K: Ord + Clone>(counts: &mut Map<K, usize>, key: &K, by: isize) {
     }
 }
 
-/// What only the current coordinator knows about a consumer group with members.
+/// The state of a consumer group or share group that is not in the log, and is lost when the
+/// coordinator changes.
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerGroupSessions {
     /// By member id. Each entry has a timer, which also removes the entry of a member that is gone.
@@ -342,7 +344,7 @@ pub(crate) struct ConsumerGroupSessions {
     pub(crate) hashed: SeenCluster,
     /// When the patterns were last resolved, and with which topics.
     pub(crate) resolved: Option<(Instant, SeenCluster)>,
-    /// The version of the ACLs at that time.
+    /// The version of the ACLs with which the patterns were last resolved.
     pub(crate) resolved_acls: u64,
     /// Whether a blocking thread is resolving the patterns.
     pub(crate) is_resolving: bool,

@@ -1,5 +1,5 @@
-//! Classic members in a consumer group, and how they get there. The coordinator acts as their
-//! leader, and their generation is their member epoch.
+//! Classic members in a consumer group, and the upgrade of a classic group. The coordinator acts as
+//! the group's leader, and the generation of a classic member is its member epoch.
 //!
 //! A JoinGroup reports the owned partitions like a ConsumerGroupHeartbeat, and the SyncGroup after
 //! it fetches the assignment. A Heartbeat returns REBALANCE_IN_PROGRESS whenever the member can
@@ -79,7 +79,8 @@ pub(crate) fn join(
     }))
 }
 
-/// Whether the member shares a protocol with all classic members. They need one after a downgrade.
+/// Whether the joining member shares a protocol with all classic members. Without a common
+/// protocol, the group could not be downgraded to a classic group.
 fn has_common_protocol(group: &ConsumerGroup, join: &JoinGroup) -> bool {
     let is_common = |name: &str| {
         group.members.values().all(|member| {
@@ -106,8 +107,9 @@ pub(crate) fn sync(
     }
 
     let current = group.current(id);
-    // A member that must revoke partitions keeps its old epoch, and learns from this response which
-    // ones.
+    // If the target has moved on since the JoinGroup, the member must join again. The exception is
+    // a member that must revoke partitions: it keeps its old epoch until it has done so, and needs
+    // this response to learn which partitions to revoke.
     if current.epoch < group.target_epoch() && current.revoking.is_empty() {
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
@@ -130,7 +132,8 @@ pub(crate) fn heartbeat(
     let member = find_classic_member(group, id, sender.instance_id.as_deref(), sender.generation)?;
 
     if group.is_assigning() || is_hash_unchecked(context, group_id) {
-        // A Heartbeat shares its turn with other requests of the group, so it must not write.
+        // A Heartbeat has `OperationKey::Shared`, so it runs beside other operations on the group
+        // and must not change the group. A timer that is due at once updates the target instead.
         context.set_timer(GroupTimer::TargetAssignment(group_id.clone()), context.now);
     }
 
@@ -139,6 +142,7 @@ pub(crate) fn heartbeat(
         _ if current.epoch < group.target_epoch() => true,
         ReconciliationState::Stable => false,
         ReconciliationState::UnrevokedPartitions => true,
+        // Joining again is useful only when other members have released all missing partitions.
         ReconciliationState::UnreleasedPartitions => group
             .target(id)
             .iter()
@@ -224,7 +228,8 @@ fn upgrade<'a>(
         return Err("it has more members than group.consumer.max.size");
     }
 
-    // Members only get assignments that are in the log, and they may keep them during a rebalance.
+    // Take the assignments from the group's last record. A member is sent an assignment only after
+    // it is in the log, and may still own those partitions during a rebalance.
     let written = context.state.classic(group_id).into_iter().flat_map(|record| &record.members);
     let assignments: BTreeMap<_, _> =
         written.map(|member| (&member.member_id, &member.assignment)).collect();
@@ -260,7 +265,7 @@ fn upgrade<'a>(
     }
 
     // Between the two rounds of a cooperative rebalance, members still own partitions that are in
-    // no assignment.
+    // no assignment. Mark those as being revoked, so that no other member gets them too early.
     for (id, owned) in owners {
         let owned = owned.into_iter().flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
         let revoking: BTreeMap<_, _> =

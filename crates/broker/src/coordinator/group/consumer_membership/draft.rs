@@ -54,6 +54,7 @@ impl<'a> GroupDraft<'a> {
         }
     }
 
+    /// Like [`of`](Self::of), but `group` may also be the membership of a share group.
     pub(super) fn of_any_type<'c: 'a>(
         context: &GroupContext<'c>,
         id: &'a str,
@@ -101,7 +102,8 @@ impl<'a> GroupDraft<'a> {
         member.subscribed_topic_names.sort_unstable();
         member.subscribed_topic_names.dedup();
 
-        // A new pattern raises the epoch when it is resolved.
+        // A new pattern does not raise the group epoch yet. That happens when its topics are known
+        // (`write_resolved`).
         let is_resolved = !self.group.has_unresolved_pattern(&member);
         let (group_type, max_size) = match self.share_topics {
             Some(_) => ("share", context.config.share.max_size),
@@ -145,7 +147,8 @@ impl<'a> GroupDraft<'a> {
         self.needs_epoch = true;
     }
 
-    /// Gives the place of a static member to its next process, without a new group epoch.
+    /// Moves the subscription, target and partitions of a restarted static member to its new member
+    /// id. This normally needs no new group epoch.
     pub(super) fn replace_member(&mut self, old_id: &str, new_id: &str) {
         // The new id may belong to another member, whose partitions then become free.
         self.needs_epoch |= old_id != new_id && self.group.members.contains_key(new_id);
@@ -172,11 +175,14 @@ impl<'a> GroupDraft<'a> {
         }
 
         let interval = times_of(context, self.id).assignment_interval.min(MAX_TIMEOUT);
-        // A timestamp in the future, from a coordinator with another clock, delays nothing.
+        // Targets are computed at most once per interval. If the last timestamp is in the future,
+        // because another coordinator's clock wrote it, the conversion fails and the interval
+        // counts as over.
         let age = u64::try_from(context.now_ms.saturating_sub(self.group.assigned_at_ms()));
         let wait = interval.saturating_sub(age.map_or(interval, Duration::from_millis));
 
-        // The first target of a share group is empty, because no partition is initialized yet.
+        // The first target is computed without waiting. In a share group, empty targets do not
+        // count: they are computed before any partition is initialized.
         let is_share_group = self.share_topics.is_some();
         let is_first =
             self.group.targets.values().all(|target| is_share_group && target.is_empty());
@@ -300,6 +306,8 @@ impl<'a> GroupDraft<'a> {
             return;
         }
 
+        // If this operation upgrades a classic group, delete its record. After the write, end its
+        // state machine too, and start the sessions of the converted members.
         if context.state.classic(self.id).is_some() {
             context.write(GroupRecord::classic(self.id, None));
         }
@@ -382,7 +390,7 @@ pub(super) fn renew_session(
     };
 
     let next = MemberDeadlines { session, rebalance };
-    // A later deadline does not move the timer: when that fires, it finds the new deadline.
+    // Move the timer only to an earlier time. If it fires too early, `expire_member` sets it again.
     let before = deadlines.insert(member_id.to_owned(), next);
     if before.is_none_or(|before| next.first() < before.first()) {
         context.set_timer(
@@ -410,8 +418,8 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
     }
 }
 
-/// Converts the group if `changed`, its state after this operation, has only classic members.
-/// Returns whether it did.
+/// Converts a consumer group into a classic group if `changed`, its state after this operation, has
+/// only classic members. Returns whether it did.
 pub(super) fn try_downgrade(
     context: &mut GroupContext<'_>,
     group_id: &str,
@@ -437,7 +445,8 @@ pub(super) fn try_downgrade(
     true
 }
 
-/// Converts a group without members, because a classic member joins it in this operation.
+/// Converts an empty consumer group into a classic group, because a classic member joins it in this
+/// operation.
 pub(crate) fn replace_empty_group(
     context: &mut GroupContext<'_>,
     group_id: &str,
@@ -484,8 +493,8 @@ fn empty_record(context: &GroupContext<'_>) -> GroupMetadataValue {
     }
 }
 
-/// Returns the group as a classic one. It has no leader, so it begins with a rebalance, even on the
-/// next coordinator.
+/// Returns the record of a classic group with the same members. The record names no leader, so any
+/// coordinator that loads it starts a rebalance (`ClassicGroup::loaded`).
 fn classic_record(
     context: &GroupContext<'_>,
     group: &ConsumerGroup,

@@ -153,7 +153,8 @@ fn take_over_instance(
     let Some(instance) = &request.instance_id else { return Ok(()) };
     let Some(owner) = draft.group.static_member(instance).cloned() else { return Ok(()) };
 
-    // A static classic member sends no request when it stops.
+    // The previous member must have left. A static member of the classic protocol sends no request
+    // when it stops, so it can be replaced at any time.
     if draft.group.current(&owner).epoch == STATIC_LEAVE_EPOCH || draft.group.is_classic(&owner) {
         draft.replace_member(&owner, &request.member_id);
     } else if owner != request.member_id {
@@ -228,12 +229,13 @@ fn reconcile(
     Ok((current.epoch, Some(Assignment { topic_partitions: topics.collect() })))
 }
 
-/// The shortest time before changes of the cluster cause another resolution.
+/// After the cluster has changed, patterns are resolved again only if their last result is at least
+/// this old.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Starts to resolve the group's patterns if one is new, the last result is too old, or an ACL has
-/// changed. As in Kafka, the permissions of the member whose heartbeat starts it count for the
-/// whole group.
+/// Starts to find the topics that match the group's patterns, if a pattern is new, the last result
+/// is too old, or an ACL has changed. As in Kafka, the topics are filtered by the permissions of
+/// the member that sent this heartbeat, and the result applies to the whole group.
 pub(super) fn refresh_patterns(
     context: &mut GroupContext<'_>,
     draft: &GroupDraft<'_>,
@@ -309,8 +311,8 @@ fn write_resolved(
             let has_changed =
                 group.patterns.get(&pattern).is_none_or(|before| before.topics != topics);
             if has_changed && group.subscribed_patterns().contains_key(&pattern) {
-                // Kafka's version is an offset in its metadata log. With 0, a Kafka that loads this
-                // resolves the pattern again.
+                // Kafka stores an offset of its metadata log as the version. We write 0, so that a
+                // Kafka broker that loads this record resolves the pattern again.
                 let value = ConsumerGroupRegularExpressionValue {
                     topics,
                     version: 0,
@@ -333,7 +335,7 @@ fn write_resolved(
     });
 }
 
-/// Pause before a member is removed again, if the write was refused.
+/// Pause before the removal of a member is retried after a refused write.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Starts the sessions of all members after the partition was loaded.
@@ -356,7 +358,8 @@ pub(crate) fn expire_member(context: &mut GroupContext<'_>, group_id: String, me
     };
 
     if !group.is_classic(&member_id) && group.current(&member_id).revoking.is_empty() {
-        // The write that began the revocation may have been refused.
+        // The member has nothing to revoke, so its rebalance timeout does not apply. One may still
+        // be set, if the write that began a revocation was refused.
         deadlines.rebalance = None;
     }
 
@@ -367,7 +370,8 @@ pub(crate) fn expire_member(context: &mut GroupContext<'_>, group_id: String, me
         let mut draft = GroupDraft::of_any_type(context, &group_id, group);
         draft.remove_member(&member_id);
         draft.write(context);
-        // If the write succeeds, this timer only removes the member's deadlines.
+        // Fire again in any case: to retry a refused write, or else to remove the member's
+        // deadlines.
         next = context.now + RETRY_BACKOFF;
     }
     context.set_timer(GroupTimer::ConsumerMember(group_id, member_id), next);

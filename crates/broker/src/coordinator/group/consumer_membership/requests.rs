@@ -91,8 +91,8 @@ impl ConsumerHeartbeat {
     }
 }
 
-/// Why a request to a consumer group fails. Messages shorten the client's strings, so that they fit
-/// into a response.
+/// Why a request to a consumer group fails. Strings from the client are truncated in the message
+/// (`{id:.200}`), so that it fits into a response.
 #[derive(Debug)]
 pub(super) struct GroupRefusal {
     pub(super) code: ErrorCode,
@@ -162,8 +162,9 @@ pub(super) fn find_member<'a>(
     group.members.get(member_id).ok_or_else(|| unknown(format!("member {member_id:.200}")))
 }
 
-/// Checks the epoch of a heartbeat. The previous epoch is accepted, because the response with the
-/// current one may be lost.
+/// Checks the epoch of a heartbeat. The response with the current epoch may have been lost, so the
+/// previous epoch is accepted too, provided that the member owns only partitions that are still
+/// assigned to it.
 pub(super) fn check_epoch(
     current: &CurrentAssignment,
     epoch: i32,
@@ -200,8 +201,10 @@ pub(crate) fn check_commit(
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
 
-    // A commit can race with the heartbeat that raises the epoch. It is safe if no other member had
-    // the partition since (KIP-1251).
+    // A commit can race with the heartbeat that raises the member epoch. A commit with an older
+    // epoch is safe if the member has held each partition since then (KIP-1251). For example, a
+    // member in epoch 7 may commit with epoch 6 for a partition that it got in epoch 5, but not in
+    // epoch 7.
     let current = group.current(id);
     let is_still_held =
         |partition| current.held_since(&partition).is_some_and(|since| since <= epoch);

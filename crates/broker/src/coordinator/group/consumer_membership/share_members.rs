@@ -21,8 +21,8 @@ use crate::coordinator::group::share::group::to_member;
 use crate::coordinator::group::share::simple_assignor;
 
 const LEAVE_EPOCH: i32 = -1;
-/// The heartbeat interval while an assignment is being prepared. In Kafka, a new member waits for a
-/// full interval.
+/// The heartbeat interval while an assignment is being prepared, so that a new member gets its
+/// partitions soon. In Kafka, it waits for a full heartbeat interval.
 const ASSIGNING_INTERVAL: Duration = Duration::from_millis(200);
 /// The owned partitions of a share group's member: always none, because such members do not own
 /// partitions.
@@ -118,8 +118,8 @@ fn handle(
     let change = begin_initialization(context, &draft);
     draft.write(context);
 
-    // The session timeout depends on the type of the group, which a new group has only after the
-    // write.
+    // Renew the session after the write. The session timeout depends on the type of the group, and
+    // the state knows a new group as a share group only then.
     let group_id = request.group_id.clone();
     let id = id.clone();
     context.after_write(move |context, _| {

@@ -26,14 +26,14 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 static NO_TOPICS: ShareTopics = ShareTopics::new();
 
-/// Requests to the share coordinators, in the order of the fields.
+/// Requests to the share coordinators. They are sent in the order of the fields.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ShareStateChange {
     pub(crate) deleted: PartitionSet,
     /// These partitions get a state, unless they have one.
     pub(crate) initialized: PartitionSet,
-    /// Those of `initialized` that are new in a topic which the group knows. They start at offset 0
-    /// (KAFKA-20742).
+    /// The partitions in `initialized` that were added to a topic which the group already consumes.
+    /// They start at offset 0 (KAFKA-20742).
     pub(crate) added: PartitionSet,
     pub(crate) start_offsets: BTreeMap<TopicIdPartition, i64>,
 }
@@ -89,7 +89,8 @@ pub(super) fn has_uninitialized_topic(context: &GroupContext<'_>, draft: &GroupD
     let initialized = |id: &Uuid| Some(draft.share_topics?.get(id)?.initialized.len());
     let mut subscribed =
         draft.group.subscribed_topics().filter_map(|name| context.cluster.topics.get(name));
-    subscribed.any(|topic| initialized(&topic.id) < Some(topic.partitions.len()))
+    subscribed
+        .any(|topic| initialized(&topic.id).is_none_or(|count| count < topic.partitions.len()))
 }
 
 /// Begins to initialize the subscribed topics. Every new coordinator does this at least once, which
@@ -114,8 +115,8 @@ pub(super) fn begin_initialization(
     Some(plan.begin(context, draft.id))
 }
 
-/// Begins to set start offsets. Creates the group if it does not exist, but one of the topics does.
-/// Skips unknown partitions.
+/// Begins to set start offsets, skipping unknown partitions. If the group does not exist, it is
+/// created, unless none of the topics exists either.
 pub(crate) fn begin_alter(
     context: &mut GroupContext<'_>,
     group_id: &str,
@@ -227,8 +228,8 @@ struct ChangePlan {
 impl ChangePlan {
     /// Fails with a retriable error while another change is running.
     fn new(context: &GroupContext<'_>, group_id: &str) -> Result<Self, ErrorCode> {
-        if let Some(lost_at) = context.transient.share_changes.get(group_id)
-            && context.now < *lost_at
+        if let Some(times_out_at) = context.transient.share_changes.get(group_id)
+            && context.now < *times_out_at
         {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }

@@ -19,8 +19,9 @@ const FNV_PRIME: i64 = 0x0100_0000_01b3;
 
 /// Hashes the ids, sizes and racks of the subscribed topics; 0 if none of them exists.
 ///
-/// The hash is in the log, so it must be the same in every process. Kafka uses another function:
-/// that costs a group one epoch when its log moves between Kafka and this broker.
+/// The hash is stored in the log, so it must be the same in every process. Kafka uses another hash
+/// function. The only consequence is one extra group epoch when a log moves between Kafka and this
+/// broker.
 pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -> i64 {
     let mut hash: i64 = 0;
     let mut add = |bytes: &[u8]| {
@@ -93,7 +94,8 @@ impl<'a> AssignedTopicNames<'a> {
         });
         let assignment =
             ConsumerProtocolAssignment { assigned_partitions: topics.collect(), user_data: None };
-        // All versions have the same fields, and no topic name is too long.
+        // Version 0 is enough, because all versions have the same fields. Encoding fails only for a
+        // string that is too long, which a topic name never is.
         encode_embedded(&assignment, 0).unwrap_or_default()
     }
 }

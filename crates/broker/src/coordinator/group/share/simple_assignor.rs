@@ -10,8 +10,9 @@ use crate::coordinator::group::consumer::{self, PartitionSet, Subscriber, TopicI
 
 pub(crate) const NAME: &str = "simple";
 
-/// A partition that a member without one could join. The smallest choice is taken first, so members
-/// that can stay come first, then new members, and last those that have to move.
+/// A partition that an unassigned member could share with others. The smallest choice is taken
+/// first. So the order of the fields prefers members that can keep their previous partition, then
+/// new members, and last the members that have to move.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Choice {
     gets_other_partition: bool,
@@ -41,8 +42,8 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
 
     let mut unassigned: BTreeSet<usize> =
         (0..members.len()).filter(|index| targets[*index].is_empty()).collect();
-    // For each topic, its partitions as pairs of the number of additional members and the partition
-    // id.
+    // For each topic, its partitions as (number of additional members, partition number), so that
+    // the first entry is the least shared partition.
     let mut loads = BTreeMap::<Uuid, BTreeSet<(usize, i32)>>::new();
     for (topic_id, size) in unassigned.iter().flat_map(|index| &members[*index].topics) {
         loads.entry(*topic_id).or_insert_with(|| std::iter::repeat_n(0, *size).zip(0..).collect());
@@ -53,6 +54,7 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
             let Subscriber { topics, target, .. } = &members[*index];
             let ((load, number), topic_id) =
                 topics.keys().filter_map(|id| Some((*loads[id].first()?, *id))).min()?;
+            // Prefer a partition of the member's previous target, if it is among the least shared.
             let kept = target.iter().find(|(id, number)| {
                 topics.contains_key(id) && loads[id].contains(&(load, *number))
             });

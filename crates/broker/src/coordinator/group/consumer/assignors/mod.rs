@@ -56,7 +56,8 @@ pub(super) fn subscribers_by_topic(
 fn assign_range(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     let mut targets = vec![PartitionSet::new(); members.len()];
     for ((topic_id, count), mut subscribers) in subscribers_by_topic(members) {
-        // A static member keeps its position when it returns with a new member id.
+        // Sort static members by instance id, so that each gets the same range when it returns with
+        // a new member id.
         subscribers.sort_by_key(|index| {
             let member = &members[*index];
             (member.instance_id.is_none(), member.instance_id, member.member_id)
@@ -118,7 +119,8 @@ struct AssignmentDraft {
 /// The partitions of one member.
 #[derive(Clone, Default)]
 struct Share {
-    /// The last partition of a list moves first: it is the one that the member got last.
+    /// When the member must give up a partition of a pool, it gives up the last one in the list,
+    /// which it got most recently.
     pools: BTreeMap<PoolIndex, Vec<TopicIdPartition>>,
     count: usize,
     /// Whether the member can neither give nor take a partition any more.
@@ -158,7 +160,8 @@ impl AssignmentDraft {
         for (pool, partitions) in pools.iter_mut().enumerate() {
             let mut owned: Vec<_> =
                 partitions.extract_if(.., |partition| owners.contains_key(partition)).collect();
-            // In this order a member gives up a part of each topic, and not whole topics.
+            // Interleave the topics (a-0, b-0, a-1, b-1). Partitions are given up from the end of
+            // the list, so the member then loses a part of each topic instead of whole topics.
             owned.sort_unstable_by_key(|(topic_id, number)| (*number, *topic_id));
             for partition in owned {
                 self.shares[owners[&partition]].push(pool, partition);
@@ -180,6 +183,8 @@ impl AssignmentDraft {
         }
     }
 
+    /// Moves partitions away from the member that has the most, until the counts of the members
+    /// that are not final differ by at most one.
     fn even_out(&mut self) {
         loop {
             let open = self.shares.iter().enumerate().filter(|(_, share)| !share.is_final);
@@ -193,8 +198,9 @@ impl AssignmentDraft {
         }
     }
 
-    /// Passes one partition of `giver` along the shortest chain. Without a chain, all members that
-    /// it can reach are final.
+    /// Passes one partition of `giver` along the shortest chain of members, each of which takes one
+    /// partition and gives one. If there is no such chain, `giver` and all members that the search
+    /// has reached become final.
     fn relieve(&mut self, giver: MemberIndex, fewest: usize) {
         let mut sources = vec![None; self.shares.len()];
         let Some(mut taker) = self.find_taker(giver, fewest, &mut sources) else {
