@@ -1,8 +1,8 @@
 //! AddPartitionsToTxn (key 24), versions 0 to 5.
 //!
-//! Producers send versions 0 to 3, which add all partitions or none. The later ones are meant for
-//! brokers (KIP-890). They need CLUSTER_ACTION instead, and some clients send them, such as
-//! @platformatic/kafka.
+//! Producers send versions 0 to 3, which add all partitions or none. Versions 4 and 5 are meant for
+//! brokers (KIP-890), and need CLUSTER_ACTION instead of WRITE. Some clients, such as
+//! @platformatic/kafka, send them nevertheless.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
@@ -59,7 +59,8 @@ async fn handle(
             AddPartitionsMode::ByLeader
         };
 
-        // A leader names only its own partitions, which can include those of __consumer_offsets.
+        // A broker's request needs no check of its partitions, because a leader names only
+        // partitions that it leads. These can include partitions of __consumer_offsets.
         let refused = if context.session.is_broker {
             None
         } else {
@@ -79,7 +80,8 @@ async fn handle(
     response
 }
 
-/// Returns the results if the producer cannot add one of the partitions.
+/// Returns the error of each partition if the producer may not add one of them, or None if the
+/// request can go ahead.
 fn refusals(
     context: &RequestContext,
     transaction: &AddPartitionsToTxnTransaction,
@@ -97,7 +99,8 @@ fn refusals(
     })
 }
 
-/// Returns the results if one of the partitions is not allowed or does not exist.
+/// Returns the error of each partition if one of them is not allowed or does not exist. The others
+/// then get OPERATION_NOT_ATTEMPTED.
 fn partition_refusals(
     context: &RequestContext,
     transaction: &AddPartitionsToTxnTransaction,

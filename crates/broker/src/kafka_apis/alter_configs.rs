@@ -1,7 +1,7 @@
 //! AlterConfigs (key 33), versions 0 to 2.
 //!
 //! Sets the settings in the request, and removes all other settings of the resource. That often
-//! surprises users, so the log names them.
+//! surprises users, so a warning lists the removed settings.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;

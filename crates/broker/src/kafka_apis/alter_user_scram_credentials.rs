@@ -101,7 +101,8 @@ fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChang
     if !SALT_BYTES.contains(&upsertion.salt.len()) {
         return unacceptable("The salt must have 1 to 1024 bytes.");
     }
-    // As in Kafka, any other size is accepted: tests of admin tools send placeholders.
+    // As in Kafka, the length is not checked against the hash, because tests of admin tools send
+    // placeholders.
     if upsertion.salted_password.is_empty() {
         return unacceptable("The salted password must not be empty.");
     }

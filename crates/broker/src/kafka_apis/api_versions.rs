@@ -21,11 +21,11 @@ pub(super) const API: ApiRow = row!(ApiVersionsRequest, 0..=5, inline, [anyone],
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
 
-/// The level 4.4-IV2. No record of this broker depends on it, but tools derive the Kafka version
-/// from it.
+/// The level of metadata.version that stands for 4.4-IV2. No record of this broker depends on it,
+/// but tools derive the Kafka version from it.
 const METADATA_VERSION: i16 = 33;
 
-/// The node id of a client that does not expect a certain broker.
+/// The `node_id` in the request of a client that does not expect a particular broker.
 const ANY_NODE: i32 = -1;
 
 /// The first version with the name and the version of the client's software (KIP-511).
@@ -49,6 +49,7 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
     }
 
     if context.broker.config.is_for_clients(&context.session.listener) {
+        // Called for its effect: it enters the connection into the table of clients.
         let library =
             format!("{} {}", request.client_software_name, request.client_software_version);
         context.client_activity(library.trim());

@@ -38,6 +38,7 @@ const INTERNAL_REPLICATION_FACTORS: [&str; 3] = [
     "share.coordinator.state.topic.replication.factor",
 ];
 
+/// Supplies the default of each broker setting. As in Kafka, the default of node.id is −1.
 static DEFAULTS: LazyLock<BrokerConfig> =
     LazyLock::new(|| BrokerConfig { node_id: -1, ..BrokerConfig::new("") });
 
@@ -125,8 +126,11 @@ impl<'a> ConfigHelper<'a> {
         }
     }
 
-    /// The replication factors of internal topics are those that would take effect. From a factor
-    /// of 3 on a single broker, a tool that knows Kafka would conclude that no group can work.
+    /// Returns the value that a setting had when the broker started.
+    ///
+    /// For the replication factor of an internal topic, this is the factor that would really be
+    /// used. If a single broker reported a factor of 3, a tool would conclude that no group can
+    /// work.
     fn static_value(&self, name: &str) -> Option<String> {
         let value =
             self.of_listeners.get(name).cloned().or_else(|| self.broker.config.get(name))?;
@@ -330,16 +334,16 @@ pub(super) fn unknown_type<T>(resource_type: i8) -> Result<T, ControllerError> {
     )
 }
 
-/// Warns of those settings that a client has changed although they have no effect.
+/// Warns if a client has changed settings that have no effect on this broker.
 pub(super) fn warn_of_ignored_changes<'a>(
     resource_type: i8,
     resource: &str,
     names: impl Iterator<Item = &'a String>,
 ) {
     let (kind, scope) = match resource_type {
-        // For topics, the controller logs the warning.
         BROKER => ("broker", SettingScope::Broker),
         GROUP => ("group", SettingScope::Group),
+        // For topics, the controller logs the warning.
         _ => return,
     };
 

@@ -72,7 +72,7 @@ async fn create(
         .collect()
 }
 
-/// Removes the settings of a new topic, unless the client may describe them.
+/// Removes the settings of a new topic from its result, unless the client may describe them.
 fn hide_settings(rights: &Rights, topic: CreatableTopicResult) -> CreatableTopicResult {
     if !topic.error_code.is_ok()
         || rights.allows(AclOperation::DescribeConfigs, Resource::Topic(&topic.name))

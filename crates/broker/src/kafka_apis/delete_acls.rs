@@ -1,8 +1,8 @@
 //! DeleteAcls (key 31), versions 1 to 3. Any broker handles it. The response is sent after all
 //! brokers have removed the ACLs.
 //!
-//! An ACL that several filters match is listed for the first one, so that the response is never
-//! larger than all ACLs.
+//! An ACL that matches several filters is listed only for the first of them. So the response never
+//! has more entries than there are ACLs.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{

@@ -36,6 +36,7 @@ async fn handle(
         let mut results = Vec::with_capacity(responses.len());
         for (group_id, response) in responses {
             let deleted = match response.receive().await {
+                // `GroupCoordinator::delete` does not find share groups, so try that type next.
                 Err(ErrorCode::GROUP_ID_NOT_FOUND) => delete_share_group(&broker, &group_id).await,
                 deleted => deleted,
             };

@@ -50,8 +50,8 @@ async fn handle(
     })))
 }
 
-/// A partition that waits for the new log start offset of its followers, with the position of its
-/// result in the response (Kafka: `DelayedDeleteRecords`).
+/// A partition that waits until its followers have the new log start offset, with the position of
+/// its result in the response (Kafka: `DelayedDeleteRecords`).
 struct DelayedDeleteRecords {
     topic_position: usize,
     partition_position: usize,

@@ -53,6 +53,7 @@ async fn delete(
     let results = each(&topics, |(name, id)| TopicResult {
         topic_name: name.clone(),
         topic_id: id.unwrap_or_default(),
+        // A deletion covers a whole topic, so partition 0 stands for all of them.
         error_code: missing_as_error(id.map(|id| change.deleted.contains(&(id, 0)))),
         error_message: None,
     });

@@ -21,8 +21,8 @@ fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAcl
         operation: request.operation,
         permission_type: request.permission_type,
     };
-    // Kafka refuses the code 0, which means UNKNOWN. Any other code that it does not know just
-    // matches no ACL.
+    // Kafka refuses only the code 0, which means UNKNOWN. Any other code that it does not know just
+    // matches no ACL. `parse_filter` refuses both, so its error is reported only for a code of 0.
     let codes = [
         filter.resource_type_filter,
         filter.pattern_type_filter,

@@ -19,7 +19,7 @@ use crate::control_plane::controller::validate_topic_name;
 pub(super) const API: ApiRow =
     row!(DescribeProducersRequest, 0..=0, blocking, [rights], error_response);
 
-/// Call it on a blocking thread: it waits for the locks of logs.
+/// Runs on a blocking thread, because it waits for the locks of logs.
 fn handle(
     context: &RequestContext,
     mut request: DescribeProducersRequest,

@@ -16,7 +16,7 @@ pub(super) const API: ApiRow =
 
 fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let topics = each(&request.topics, |topic| {
-        // Like Kafka, answer only a request that names nothing else.
+        // Like Kafka, describe the metadata log only if it is the only partition in the request.
         let is_metadata_log = topic.topic_name == "__cluster_metadata"
             && request.topics.len() == 1
             && topic.partitions.len() == 1;

@@ -81,6 +81,8 @@ fn handle(
                 })
                 .collect();
             room -= partitions.len();
+            // This request has no flag for it: the authorized operations are always included.
+            let is_requested = true;
             response.topics.push(DescribedTopic {
                 error_code: ErrorCode::NONE,
                 name: Some(name.to_owned()),
@@ -88,7 +90,7 @@ fn handle(
                 is_internal: is_internal_topic(name),
                 partitions,
                 topic_authorized_operations: rights
-                    .authorized_operations(true, Resource::Topic(name)),
+                    .authorized_operations(is_requested, Resource::Topic(name)),
             });
         }
 

@@ -3,8 +3,8 @@
 //! The readable records:
 //! - Consumers read up to the high watermark, followers up to the log end offset. The offsets in
 //!   followers' fetches advance the high watermark.
-//! - From version 11, a consumer may read from followers (KIP-392). It is sent to one if it has a
-//!   rack, and `replica.selector.class` says so.
+//! - From version 11, a consumer may read from followers (KIP-392). The leader redirects it to a
+//!   follower in its rack if `replica.selector.class` is the rack-aware selector.
 //! - With `read_committed`, consumers read up to the last stable offset, and get the aborted
 //!   transactions among the records.
 //!
@@ -114,8 +114,9 @@ async fn respond(
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
 
-    // Kafka checks the isolation level when it has a partition to read, and has no better code for
-    // an unknown one. Reading uncommitted records instead would hide the client's mistake.
+    // As in Kafka, an unknown isolation level is an error only if there is a partition to read, and
+    // its code is UNKNOWN_SERVER_ERROR. Reading uncommitted records instead would hide the client's
+    // mistake.
     if !(0..=READ_COMMITTED).contains(&request.isolation_level)
         && session.partitions.any(|topic, partition| fetch.find(topic, partition).is_ok())
     {
@@ -222,7 +223,8 @@ struct FetchingFollower {
     broker_epoch: i64,
 }
 
-/// The result of one read of all partitions that are due.
+/// The result of one read of all partitions that are due. A fetch session skips its idle partitions
+/// (see [`FetchParams::is_idle`]); the others are due.
 #[derive(Default)]
 struct PartitionReads {
     reads: Vec<PartitionRead>,
@@ -346,7 +348,8 @@ impl FetchParams {
         self.broker.partition_of(self.authorize(name)?, topic.id, partition)
     }
 
-    /// Ends the idle state of a follower in partitions that it removes from its session.
+    /// Tells the partitions that a follower removes from its fetch session that the session no
+    /// longer covers them.
     fn end_follower_sessions(&self, forgotten: &[ForgottenTopic]) {
         let Some(follower) = self.follower else { return };
 
@@ -390,13 +393,13 @@ impl FetchParams {
 
             let changes = partitions.wait_for_changes(missing, is_follower, &find);
             if timeout_at(deadline, changes).await.is_err() {
-                return self.read(partitions, false).await;
+                return self.read(partitions, is_first_read).await;
             }
         }
     }
 
-    /// Reads the partitions that are due. Repeats it with reserved memory if the first batch did
-    /// not fit (KIP-74).
+    /// Reads the partitions that are due. The first batch must be returned whatever its size
+    /// (KIP-74). If there was no memory for it, this waits for the memory and reads again.
     async fn read(
         self: &Arc<Self>,
         partitions: &mut CachedPartitions,
@@ -424,8 +427,9 @@ impl FetchParams {
             return Ok(self.read_due(partitions, is_first_read, reserved));
         }
 
-        // Followers need no permit: they are few, and producers wait for them. But on a listener
-        // that clients use, any client could fetch as a follower.
+        // `large_reads` limits how many such reads run at once. Followers are exempt, because they
+        // are few and producers wait for them. The exemption does not apply on a listener that
+        // clients use, where any client could pose as a follower.
         let needs_permit =
             self.follower.is_none() || self.broker.config.is_for_clients(&self.listener);
         let permit = if needs_permit {
@@ -480,8 +484,8 @@ impl FetchParams {
         let requested = &cached.requested;
         let partition = match &cached.partition {
             Ok(partition) => partition,
-            // Kafka resolves a topic id only once in a session, so it reports a deleted topic as it
-            // would by name.
+            // Kafka resolves a topic id only once per session. So if the topic is deleted later, it
+            // returns the same error as for a topic that was requested by name.
             Err(ErrorCode::UNKNOWN_TOPIC_ID) if cached.was_found() && self.follower.is_none() => {
                 return refused(requested, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, result);
             }
@@ -553,6 +557,7 @@ impl FetchParams {
             }));
         }
 
+        // The log may have been truncated during the read, which makes the result unreliable.
         if let Err(code) = view.check() {
             return refused(requested, code, result);
         }
@@ -623,7 +628,7 @@ impl FetchParams {
         self.broker.faults.intercepts.partitions.get(&partition.name().topic, requested.partition)
     }
 
-    /// Whether a scenario keeps the records of this leader from its followers.
+    /// Whether an injected fault keeps the records of this leader from its followers.
     fn is_replication_held(&self, partition: &Partition) -> bool {
         let mocked = &self.broker.faults.intercepts.partitions;
         let name = partition.name();
@@ -689,8 +694,13 @@ impl FetchParams {
 
         let memory = &self.broker.fetch_memory;
         let mut reservation = memory.reserve_free(limit);
-        let mut read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
+        // A batch is read only if it fits into the reservation, even the first one of the response.
+        let may_exceed_limit = false;
+        let mut read =
+            log.read(requested.fetch_offset, reservation.bytes(), bound, may_exceed_limit)?;
 
+        // The first batch is larger than the reservation, so reserve its full size and read again.
+        // If that memory is not free, `read` waits for it and repeats the whole read.
         if is_first && read.first_batch_bytes > reservation.bytes() {
             let first_batch_bytes_needed = read.first_batch_bytes;
             drop(reservation);
@@ -704,7 +714,8 @@ impl FetchParams {
                 return Ok(read);
             };
             reservation = reserved;
-            read = log.read(requested.fetch_offset, reservation.bytes(), bound, false)?;
+            read =
+                log.read(requested.fetch_offset, reservation.bytes(), bound, may_exceed_limit)?;
         }
 
         reservation.shrink_to(read.records.len());
@@ -760,7 +771,7 @@ impl FetchParams {
     }
 }
 
-/// Whether all data to read is small and in memory.
+/// Whether the data to read is small, and recent enough to be probably in the page cache.
 fn is_small_read(partitions: &CachedPartitions) -> bool {
     let mut budget = SMALL_READ_BYTES;
     for (_, CachedPartition { requested, partition, .. }) in partitions.due() {

@@ -18,9 +18,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 impl RequestContext {
     /// Like [`forward`](Self::forward), for a request with a timeout.
     ///
-    /// With ZooKeeper, a timeout of 0 meant "do not wait for the result". Today's controller drops
-    /// a request whose timeout has expired before it starts to work on it, so such a request
-    /// changes nothing.
+    /// A timeout of 0 or less fails with REQUEST_TIMED_OUT, and changes nothing. With ZooKeeper it
+    /// meant "do not wait for the result", but Kafka's KRaft controller drops a request whose
+    /// timeout has expired before the work begins.
     pub(super) async fn forward_in_time<R: Request<Response: Response>>(
         &self,
         request: &R,
@@ -44,8 +44,8 @@ impl RequestContext {
         error_response: fn(&R, ErrorCode) -> R::Response,
     ) -> Option<R::Response> {
         let controller = &self.broker.controller;
-        // Two brokers that take each other for the controller must not pass a request back and
-        // forth.
+        // Never forward another broker's request. Two brokers that each believe the other to be the
+        // controller would pass it back and forth.
         if self.session.is_broker || controller.is_alone() {
             return None;
         }

@@ -1,7 +1,7 @@
 //! GetTelemetrySubscriptions (key 71), version 0.
 //!
-//! Unlike Kafka, the broker asks for totals instead of deltas: a lost push then loses nothing, and
-//! Prometheus needs totals.
+//! Unlike Kafka, the broker asks for cumulative values instead of deltas. The next push then makes
+//! up for a lost one, and Prometheus needs cumulative values anyway.
 
 use milena_protocol::messages::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,

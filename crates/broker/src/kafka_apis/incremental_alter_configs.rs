@@ -59,7 +59,8 @@ pub(super) async fn handle(
 
     let validate_only = request.validate_only;
     let mut results = vec![Ok(()); request.resources.len()];
-    // Each of these two lists is saved with one write.
+    // Collect the changes of topics, and those of groups and client metrics (`named`), so that each
+    // list can be saved with one write.
     let mut topics = Vec::new();
     let mut named = Vec::new();
     for (index, resource) in request.resources.iter().enumerate() {
@@ -201,7 +202,7 @@ fn validate_subscription(values: &SettingValues) -> AlterResult {
         let checked =
             SettingScope::ClientMetrics.check(name, value).unwrap_or_else(|| Err(unknown()));
 
-        // These are Kafka's codes.
+        // As in Kafka, only an invalid `match` gets INVALID_CONFIG.
         let code =
             if name == "match" { ErrorCode::INVALID_CONFIG } else { ErrorCode::INVALID_REQUEST };
         checked.or_else(|message| refuse(code, message))

@@ -51,6 +51,7 @@ async fn init_producer(
 ) -> Result<InitializedProducer, ErrorCode> {
     let broker = &context.broker;
     let Some(id) = &request.transactional_id else {
+        // WRITE on any topic includes the right to be an idempotent producer (KIP-679).
         if !rights.allows_on_any_topic(AclOperation::Write) {
             rights.authorize(AclOperation::IdempotentWrite, Resource::Cluster)?;
         }

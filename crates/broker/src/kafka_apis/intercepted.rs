@@ -31,12 +31,14 @@ pub(super) async fn serve(
         }
         Action::LoseRequest => Ok(never()),
         Action::LoseResponse => Ok(match (row.serve)(context, body).await? {
-            // These requests are handled while the response is awaited, so await it, and then send
-            // nothing.
+            // The request is not fully handled until its future has run. So await the future, and
+            // then hang instead of sending the response.
             Reply::Later(later) => Reply::Later(Box::pin(async move {
                 later.await?;
                 std::future::pending().await
             })),
+            // Free the response and its memory reservation before hanging. With nothing reserved,
+            // the reply is a plain `Later`.
             Reply::InTurn(later) => Reply::Later(Box::pin(async move {
                 drop(later.await?);
                 std::future::pending().await

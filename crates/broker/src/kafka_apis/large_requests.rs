@@ -32,9 +32,10 @@ impl LargeRequests {
         Self { permits: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
     }
 
-    /// Whether a request is large. Also limits the number of array elements when it is decoded.
-    /// Produce requests are never large here: they consist mostly of records, which are not
-    /// decoded.
+    /// Returns whether a request is large enough for a blocking thread. A Produce request never is,
+    /// because it consists mostly of records, which are not decoded.
+    ///
+    /// As a side effect, any big `body` gets a limit for the array elements that it may decode.
     pub(super) fn is_large(api: ApiKey, body: &mut Decoder) -> bool {
         if body.remaining() < LARGE_BYTES {
             return false;

@@ -82,8 +82,9 @@ impl<'a> LeaderHints<'a> {
         Some(CurrentLeader { id, epoch })
     }
 
-    /// Groups results by topic id. `build` gets the partition's number, its result, and its leader,
-    /// whose id and epoch are −1 if there is no hint.
+    /// Groups results by topic id, and adds leader hints. `errors` returns the error codes of a
+    /// result, any of which may call for a hint. `build` gets the partition's number, its result,
+    /// and its leader, whose id and epoch are −1 if there is no hint.
     pub(super) fn by_topic<T, P, const N: usize>(
         &mut self,
         results: impl IntoIterator<Item = ((Uuid, i32), T)>,

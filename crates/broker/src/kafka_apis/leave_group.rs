@@ -29,8 +29,9 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<R
     };
 
     if let Some(recorder) = context.recorder() {
+        let must_leave = false;
         for member in &members {
-            recorder.record_member(&request.group_id, &member.member_id, None, false);
+            recorder.record_member(&request.group_id, &member.member_id, None, must_leave);
         }
     }
 
@@ -45,6 +46,8 @@ async fn handle(context: RequestContext, request: LeaveGroupRequest) -> Result<R
                 });
                 LeaveGroupResponse { members: members.collect(), ..Default::default() }
             }
+            // The request has failed as a whole, or its version has only one member, whose error is
+            // then the error of the response.
             left => {
                 let left = left.and_then(|left| left.into_iter().collect::<Result<Vec<()>, _>>());
                 let error_code = left.err().unwrap_or(ErrorCode::NONE);

@@ -35,14 +35,14 @@ const CONSUMER: i32 = -1;
 const OFFSET_NOT_AVAILABLE_VERSION: i16 = 5;
 const UNKNOWN: i64 = -1;
 
-/// Call it on a blocking thread: the search for a timestamp may read and decompress a batch.
+/// Runs on a blocking thread, because the search for a timestamp may read and decompress a batch.
 fn handle(
     context: &RequestContext,
     request: ListOffsetsRequest,
     rights: Rights,
 ) -> ListOffsetsResponse {
-    // Kafka has no better code for an unknown isolation level, and notices it only when it has a
-    // topic to read.
+    // As in Kafka, an unknown isolation level is an error only if there is a topic to read, and its
+    // code is UNKNOWN_SERVER_ERROR.
     let is_known_isolation = (READ_UNCOMMITTED..=READ_COMMITTED).contains(&request.isolation_level);
     if !is_known_isolation
         && request.topics.iter().any(|topic| rights.can_describe_topic(&topic.name))
@@ -125,8 +125,8 @@ fn partition_offset(
         Reader::Uncommitted => view.high_watermark,
     };
 
-    // The new leader's high watermark may still be lower than an offset that the previous leader
-    // returned (KIP-207).
+    // A new leader's high watermark may still be lower than an offset that the previous leader
+    // returned. Refuse until it has caught up, so that offsets never go backwards (KIP-207).
     let asks_for_start = [EARLIEST, EARLIEST_LOCAL].contains(&requested.timestamp);
     if client != Reader::Replica
         && !asks_for_start
@@ -169,8 +169,8 @@ fn position(offset: i64, leader_epoch: i32) -> TimestampAndOffset {
     TimestampAndOffset { timestamp: UNKNOWN, offset, leader_epoch }
 }
 
-/// The first version with a special meaning for a negative timestamp. No version supports the other
-/// negative values.
+/// Returns the first version that supports this timestamp. A negative value without a special
+/// meaning is supported by no version.
 fn first_version(timestamp: i64) -> i16 {
     match timestamp {
         MAX_TIMESTAMP => 7,

@@ -21,8 +21,8 @@ pub(super) const API: ApiRow = row!(ListTransactionsRequest, 0..=2, waits, [righ
 /// States of Kafka that are valid filters, but that no id has here.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
-/// Matching a pattern against one long transactional id can take seconds. So matching has a thread
-/// of its own, and other large requests do not wait for it.
+/// Lets only one blocking thread match patterns at a time. Matching a pattern against one long
+/// transactional id can take seconds, so it does not share the permits of other large requests.
 static MATCHING: Semaphore = Semaphore::const_new(1);
 
 async fn handle(

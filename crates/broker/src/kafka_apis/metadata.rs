@@ -29,8 +29,8 @@ use crate::node::auto_create::create;
 
 pub(super) const API: ApiRow = row!(MetadataRequest, 0..=13, waits, [rights], error_response);
 
-/// Limit for automatically created topics in one request. A name costs the client nothing, but a
-/// topic costs the controller work.
+/// Limit for automatically created topics in one request. Listing many names is cheap for a client,
+/// but creating each topic is work for the controller.
 const MAX_AUTO_CREATED: usize = 1_000;
 
 async fn handle(
@@ -45,8 +45,8 @@ async fn handle(
         topics.retain(|topic| !topic.topic_id.is_zero());
     }
 
-    // The snapshot is from before the creation, so that a client which does not ask again fails
-    // here as it does on Kafka.
+    // Take the snapshot before topics are created. The response then reports a new topic as
+    // unknown, so a client that fails to retry has the same problem here as on Kafka.
     let snapshot = context.broker.metadata_cache.snapshot();
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {

@@ -125,8 +125,8 @@ pub(crate) use self::selected_topics::APIS_WITH_TOPICS;
 /// another thread.
 const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
-/// How long a client's request waits for the broker's first metadata. Its client has given up by
-/// then (`request.timeout.ms`).
+/// How long a client's request waits for the broker's first metadata. This is the default of
+/// `request.timeout.ms`, after which the client has given up anyway.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// All supported APIs.
@@ -335,8 +335,9 @@ impl KafkaApis {
 
         let time_quota = context.quota(QuotaType::Request);
         let mut serving: ActiveRequest = match intercepted {
-            // `serve` decodes the request at once, which must happen on the blocking thread, and
-            // must count against the quota.
+            // `serve` decodes the request as soon as it is called. The `async` block defers that
+            // call to the first poll, so that it runs on the blocking thread and counts against the
+            // quota.
             None if is_large || time_quota.is_some() => {
                 Box::pin(async { (row.serve)(context, body).await })
             }
@@ -401,10 +402,13 @@ impl RequestHandler for KafkaApis {
         };
 
         // Until the controller's first UpdateMetadata, this broker would tell a client that no
-        // topic exists, and librdkafka then fails its records permanently. Kafka accepts no
-        // connection until then. We hold back requests instead, so that a client needs no
-        // reconnect. They cannot keep the controller out, because it has a listener of its own. It
-        // sends the roles before the metadata, so those have arrived too.
+        // topic exists, and librdkafka would then fail its records permanently. Kafka accepts no
+        // connection until then. We hold back requests instead, so that a client need not
+        // reconnect.
+        //
+        // The waiting clients cannot lock the controller out, because it connects to a separate
+        // listener. The controller sends LeaderAndIsr before UpdateMetadata, so once the metadata
+        // is loaded, this broker also knows which partitions it leads.
         if context.session.is_broker || self.broker.metadata_cache.is_loaded() {
             return self.serve(row, context, body);
         }
@@ -516,8 +520,8 @@ impl RequestContext {
         }
     }
 
-    /// Replaces PRODUCER_FENCED for requests below `fenced_version`, which do not know it
-    /// (KIP-588).
+    /// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH if the request's version is below
+    /// `fenced_version`, because such clients do not know the newer code (KIP-588).
     fn fit_fenced_error(&self, error: ErrorCode, fenced_version: i16) -> ErrorCode {
         match error {
             ErrorCode::PRODUCER_FENCED if self.version() < fenced_version => {

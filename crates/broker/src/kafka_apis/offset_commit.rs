@@ -99,7 +99,8 @@ async fn handle(
     }))
 }
 
-/// A commit for the journal, until the coordinator has accepted it. Empty if the journal is off.
+/// A commit that is recorded in the journal once the coordinator has accepted it. Empty if the
+/// journal is off.
 #[derive(Default)]
 pub(super) struct PendingJournalCommit {
     recorder: Option<JournalRecorder>,
@@ -179,8 +180,9 @@ pub(super) fn accept_offset(
     }
 }
 
-/// Whether an error of the whole commit replaces this result of [`accept_offset`]. Kafka checks the
-/// topics first, then the committer, and the size of the metadata last.
+/// Whether an error from the coordinator replaces this result of [`accept_offset`]. Kafka checks
+/// the topics first, then the committer, and the size of the metadata last. So the error of a topic
+/// stays, but OFFSET_METADATA_TOO_LARGE is replaced.
 pub(super) fn is_for_coordinator(result: ErrorCode) -> bool {
     matches!(result, ErrorCode::NONE | ErrorCode::OFFSET_METADATA_TOO_LARGE)
 }
@@ -199,9 +201,9 @@ pub(super) fn known_topic(
     };
     rights.authorize(AclOperation::Read, Resource::Topic(name))?;
 
-    // The coordinator goes by the saved state, and writes no offset for a topic that was deleted
-    // there. The metadata cache can be older. If it alone decided, such a commit would succeed
-    // without being written.
+    // Check the saved cluster state too, because the metadata cache may still have a deleted topic.
+    // The coordinator uses the saved state and silently drops offsets of such a topic, so the
+    // commit would succeed without being written.
     let saved_id = context.broker.configs.load().cluster.topics.get(name).map(|topic| topic.id);
     match snapshot.topic(name) {
         Some(topic) if Some(topic.id) == saved_id => Ok(Arc::clone(topic)),

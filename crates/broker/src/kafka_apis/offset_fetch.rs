@@ -214,7 +214,8 @@ fn committed(
 ) -> Vec<OffsetFetchResponseTopics> {
     let requested = requested.unwrap_or_else(|| all(rights, offsets));
 
-    // Group by topic, because a copy of a long name for each partition could take gigabytes.
+    // Track the answered partitions per topic. A set of (name, partition) pairs would copy a long
+    // name for each partition, which could take gigabytes.
     let mut answered = BTreeMap::<_, BTreeSet<i32>>::new();
     let topics = requested.into_iter().map(|requested| {
         let answered = answered.entry(requested.topic.clone().ok()).or_default();
@@ -253,8 +254,9 @@ fn offset_of(
     topic_id: Option<Uuid>,
     partition: i32,
 ) -> OffsetFetchResponsePartitions {
-    // A stale MetadataCache still has a deleted topic. Its offsets are gone, but "no offset" would
-    // make a consumer read it again.
+    // A stale MetadataCache may resolve the id of a deleted topic. Return an error then. The
+    // offsets are gone, and "no offset" would make the consumer reset its position and read records
+    // again.
     if topic_id.is_some_and(|id| offsets.topic_ids.get(topic) != Some(&id)) {
         return OffsetFetchResponsePartitions {
             error_code: ErrorCode::UNKNOWN_TOPIC_ID,
@@ -280,6 +282,7 @@ fn offset_of(
     }
 }
 
+/// The response for a partition without a committed offset.
 fn none(partition_index: i32) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index,

@@ -10,8 +10,8 @@
 //! - Topic ids are supported in version 13, and the current leader in the response from version 10
 //!   (KIP-951).
 //! - Versions 0 to 2 close the connection, as in Kafka 4, although ApiVersions lists them.
-//! - The first batch of a transaction waits for the coordinator, and so do later requests of the
-//!   connection.
+//! - A transaction's first batch for a partition waits until the coordinator has verified it. Later
+//!   requests of the connection wait too.
 //! - A batch is rejected as a whole. `record_errors` names the records with a missing key or a bad
 //!   timestamp (KIP-467).
 
@@ -133,6 +133,7 @@ struct DelayedProduce {
     partition_position: usize,
     partition: Arc<Partition>,
     appended: Appended,
+    /// The append's entry in the journal, which is marked as failed if the wait ends in an error.
     receipt: Option<Arc<AcknowledgementStatus>>,
 }
 
@@ -432,7 +433,8 @@ impl RequestAppender {
         topic: &'a str,
     ) -> Result<Authorized<'a>, AppendRejection> {
         rights.authorize(AclOperation::Write, Resource::Topic(topic)).map_err(|denied| {
-            // The message has the name of the topic, which a client must not learn from its id.
+            // The message names the topic. A client that sent only the topic id gets it only if it
+            // may describe the topic.
             let knows_name = self.version < TOPIC_ID_VERSION || rights.can_describe_topic(topic);
             AppendRejection {
                 message: knows_name.then(|| denied.to_string()),
@@ -589,13 +591,16 @@ fn has_impossible_header(records: &Bytes) -> bool {
     is_too_short || is_unknown_format
 }
 
-/// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for
-/// damage that a retry can cure: an impossible header, or a wrong checksum. A batch that is
-/// missing, incomplete or in an old format is INVALID_RECORD.
+/// Returns the header of a partition's only batch.
+///
+/// A batch that is missing, incomplete or in an old format gets INVALID_RECORD, not
+/// CORRUPT_MESSAGE. Producers retry the latter, so it is reserved for damage that a retry can cure:
+/// an impossible header, or a wrong checksum.
 fn only_batch_header(records: &Bytes) -> Result<BatchHeader, AppendRejection> {
     let code = ErrorCode::INVALID_RECORD;
     match BatchHeader::parse(records) {
         Ok(header) if header.size_in_bytes() == records.len() => Ok(header),
+        // Trailing bytes are tolerated if they do not make up a second batch.
         Ok(header) if RecordBatches::new(records.clone()).take(2).count() == 1 => Ok(header),
         Ok(_) => {
             Err(AppendRejection::new(code, "A partition needs exactly one complete record batch."))
@@ -700,7 +705,7 @@ impl TransactionalBatches {
             );
         }
 
-        // A partition is missing if this broker got it during the verification.
+        // A partition has no result if its replica appeared on this broker during the verification.
         let verified = self.verified.get(partition.name()).copied();
         match verified.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)) {
             Err(code @ ErrorCode::TRANSACTION_ABORTABLE) => {
@@ -711,7 +716,8 @@ impl TransactionalBatches {
                 };
                 refuse(code, "The partition is not in an open transaction of this producer.")
             }
-            // All producers retry this error, and none looks for a new leader.
+            // Use NOT_ENOUGH_REPLICAS, because all producers retry it without looking for a new
+            // leader.
             Err(ErrorCode::COORDINATOR_NOT_AVAILABLE) => refuse(
                 ErrorCode::NOT_ENOUGH_REPLICAS,
                 "The leader cannot reach the transaction coordinator.",

@@ -44,7 +44,8 @@ fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(
         })?;
     }
 
-    // This API needs no ACL, so only a subscription lets a client reach the receiver.
+    // This API needs no ACL. So drop the payload unless a subscription asks for metrics of this
+    // client, or any client could send data to the receiver.
     if subscription.metrics.is_empty() {
         return Ok(());
     }

@@ -30,10 +30,11 @@ use crate::tasks::MemoryReservation;
 
 pub(super) const API: ApiRow = row!(ShareFetchRequest, 1..=2, replies, [rights], error_code);
 
-/// The value of `share_acquire_mode` with which `max_records` also cuts a batch (KIP-1206).
+/// The value of `share_acquire_mode` with which `max_records` is a strict limit, even within a
+/// batch (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
-/// A session also keeps partitions that do not exist. It may exceed the cluster's number of
-/// partitions by this many.
+/// A session also stores partitions that do not exist. To bound its memory, it is closed if it has
+/// more partitions than the whole cluster plus this many.
 const MAX_UNKNOWN_PARTITIONS: usize = 500;
 
 async fn handle(
@@ -86,23 +87,23 @@ fn begin(
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|number| (topic.topic_id, *number)));
-    let fetched =
+    let session_size =
         begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten);
 
     let existing = || {
         let configs = context.broker.configs.load();
         configs.cluster.topics.values().map(|topic| topic.partitions.len()).sum::<usize>()
     };
-    if fetched > MAX_UNKNOWN_PARTITIONS
+    if session_size > MAX_UNKNOWN_PARTITIONS
         && !request.topics.is_empty()
-        && fetched > MAX_UNKNOWN_PARTITIONS + existing()
+        && session_size > MAX_UNKNOWN_PARTITIONS + existing()
     {
         context.broker.shares.close_session(&begun.session);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
     }
 
-    // Kafka reads the mode after it has updated the session, and has no better code for an unknown
-    // one.
+    // As in Kafka, an unknown mode is noticed only after the session was updated, and gets
+    // UNKNOWN_SERVER_ERROR.
     if !(0..=RECORD_LIMIT).contains(&request.share_acquire_mode) {
         return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
     }
@@ -191,6 +192,8 @@ impl WaitingShareFetch<'_> {
         let session = self.reader.session;
         loop {
             let ready = self.find_ready();
+            // The wait ends at the deadline, when the session's next request has arrived, or when
+            // there is an error to report.
             let is_last =
                 Instant::now() >= deadline || session.epoch() != epoch || !self.results.is_empty();
             let should_read = is_last || min_bytes <= 1 || self.estimate_bytes(&ready) >= min_bytes;
@@ -235,7 +238,8 @@ impl WaitingShareFetch<'_> {
 
     fn estimate_bytes(&self, ready: &[Arc<SharePartition>]) -> u64 {
         let bytes = ready.iter().filter_map(|share| {
-            let next = share.next_fetch(1, self.reader.settings)?;
+            let max_records = 1;
+            let next = share.next_fetch(max_records, self.reader.settings)?;
             Some(share.log.reader().recent_bytes_from(next.start).unwrap_or(u64::MAX))
         });
         bytes.fold(0, u64::saturating_add)

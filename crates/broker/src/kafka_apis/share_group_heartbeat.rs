@@ -64,6 +64,8 @@ async fn submit(
     });
     let (response, change) = pending_response.await.receive().await?;
 
+    // Initialize the state in the background, so that the response does not wait for the share
+    // coordinators.
     if let Some(change) = change {
         context.broker.request_tasks.spawn(async move {
             let _repeated_by_next_heartbeat = apply_state_change(&broker, &group_id, change).await;

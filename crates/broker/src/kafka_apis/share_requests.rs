@@ -48,8 +48,8 @@ pub(super) fn missing_as_error(exists: Result<bool, ErrorCode>) -> ErrorCode {
     }
 }
 
-/// Returns each partition of a ShareFetch or ShareAcknowledge with its acknowledgements. The
-/// requests have own types with equal fields.
+/// Returns each partition of a ShareFetch or ShareAcknowledge with its acknowledgements. This is a
+/// macro because the two requests have different types with the same fields.
 macro_rules! acknowledgements {
     ($request:ident) => {
         $request.topics.iter().flat_map(|topic| {
@@ -124,7 +124,8 @@ impl ShareSessionRequest {
         let name = context.topic_name(id)?;
         let topic = self.rights.authorize(AclOperation::Read, Resource::Topic(&name))?;
         let log = context.broker.partition_of(topic, id, number)?;
-        log.check_leader(-1)?;
+        let no_leader_epoch = -1;
+        log.check_leader(no_leader_epoch)?;
         Ok(log)
     }
 

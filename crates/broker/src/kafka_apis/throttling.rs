@@ -48,8 +48,9 @@ impl RequestContext {
     /// THROTTLING_QUOTA_EXCEEDED if the client is over its quota already. Versions without this
     /// error are only throttled.
     pub(super) fn record_mutations(&self, partitions: usize) -> Result<(), ControllerError> {
-        // The controller rejects a larger creation. Counting it would lock the client out for a
-        // typo.
+        // The controller refuses to create more than MAX_PARTITIONS_PER_REQUEST partitions. Do not
+        // count such a request, or a typo in the partition count would throttle the client for a
+        // long time.
         let is_possible =
             self.api == ApiKey::DeleteTopics || partitions <= MAX_PARTITIONS_PER_REQUEST;
         if partitions == 0 || !is_possible {
@@ -75,8 +76,8 @@ impl RequestContext {
     }
 }
 
-/// Counts the time that a request occupies a thread, for `request_percentage`. The time in which it
-/// waits is free.
+/// Counts the time for which a request occupies a thread against `request_percentage`. Time spent
+/// waiting does not count.
 pub(super) async fn serve_timed(
     quota: ClientQuota,
     serving: ActiveRequest,

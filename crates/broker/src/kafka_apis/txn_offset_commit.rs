@@ -94,7 +94,8 @@ async fn commit(
     let mut verified = verification.run(vec![(partition, NO_SEQUENCE)]).await;
     let (_, check) = verified.pop_first().ok_or(ErrorCode::NOT_COORDINATOR)?;
     let check = check?;
-    // The coordinator has refused this id already, unless the verification is turned off.
+    // Normally the transaction coordinator has refused a negative id already, but verification can
+    // be turned off.
     if producer.id < 0 {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }

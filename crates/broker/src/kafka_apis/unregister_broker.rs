@@ -1,8 +1,8 @@
 //! UnregisterBroker (key 64), version 0. Handled by the controller.
 //!
 //! Removes a dead broker from the fenced brokers and the voters, so that it gets no replicas of new
-//! topics. Unlike here, Kafka also allows removing a live broker, which then disappears from the
-//! metadata.
+//! topics. A live broker cannot be removed. Kafka allows that, and the broker then disappears from
+//! the metadata.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};

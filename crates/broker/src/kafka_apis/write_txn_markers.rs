@@ -35,6 +35,8 @@ async fn handle(
         return error_response(&request, ErrorCode::INVALID_REQUEST);
     }
 
+    // A broker's client id has the attempt count that `MarkerFence` checks. It is not trusted from
+    // other clients.
     let sender = context.head.client_id.as_deref().filter(|_| context.session.is_broker);
     let cluster = context.broker.registry.cluster_state();
     let existing = |topic: &str, number| {
