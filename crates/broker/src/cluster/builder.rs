@@ -37,8 +37,8 @@ const INTERNAL_PREFIX: &str = "MILENA_";
 const TOOLS: &str = "MILENA_TOOLS";
 
 /// Default session timeout. Kafka uses 9 s, because networks and garbage collection can delay
-/// heartbeats. Here they cannot, and a test that kills a broker waits for this timeout. 1 s still
-/// allows for three missed heartbeats on a busy machine.
+/// heartbeats. Neither happens within one process, and each test that kills a broker has to wait
+/// for this timeout. 1 s still allows for three missed heartbeats on a busy machine.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The largest cluster that can be started. Each broker knows all others, so memory and start time
@@ -311,7 +311,8 @@ impl EmbeddedClusterBuilder {
         }
         let session_timeout = self.session_timeout_of(&configs[0])?;
 
-        // One warning for all brokers and all of their restarts.
+        // Warn about ignored settings here, once, rather than at each start of each broker. A
+        // broker ignores the session timeout, but the cluster has just applied it.
         let mut ignored = BTreeSet::new();
         for config in &mut configs {
             ignored.append(&mut config.ignored_settings);
@@ -419,7 +420,8 @@ impl EmbeddedClusterBuilder {
         for change in &self.configure {
             change(&mut config)?;
         }
-        // All brokers get the same `log.dirs`, but each needs its own directory.
+        // All brokers get the same `log.dirs`, but each needs its own directory. So undo this
+        // setting, and warn about it unless it names the cluster's own directory.
         if config.explicit_settings.contains("log.dirs") {
             if self.data_dir.as_ref() != Some(&config.data_dir) {
                 config.ignored_settings.insert("log.dirs".to_owned());

@@ -203,6 +203,8 @@ impl EmbeddedCluster {
             return Err(BrokerError::InvalidConfig(reason).into());
         }
 
+        // A client that is cut off cannot leave its groups, so the report must not blame it for
+        // that.
         self.journal.excuse_members(|name| name.id == client_id);
 
         let what = format!("cut client {client_id}");

@@ -173,6 +173,9 @@ impl EmbeddedCluster {
         client_id: Option<&str>,
     ) -> Result<usize, ClusterError> {
         let matches = |id: &str| client_id.is_none_or(|wanted| wanted == id);
+
+        // These members are removed on purpose, so the report must not blame their clients for not
+        // leaving.
         self.journal.excuse_members(|name| matches(&name.id));
 
         let mut count = 0;
@@ -213,6 +216,8 @@ impl EmbeddedCluster {
     }
 
     pub(super) fn group_coordinator(&self, group: &str) -> Result<Arc<BrokerContext>, ErrorCode> {
+        // Any available broker can compute which partition of `__consumer_offsets` holds the group.
+        // The leader of that partition is the coordinator.
         let partition_on = |id| self.available_broker(id)?.groups.runtime().partition_for(group);
         let partition = self.running().into_iter().find_map(partition_on);
 

@@ -118,8 +118,9 @@ pub struct EmbeddedCluster {
 
 impl Drop for EmbeddedCluster {
     fn drop(&mut self) {
-        // The brokers must end before the resources that they share, although the view of a service
-        // still refers to them.
+        // Only the owner of the cluster has `data_dir`; the view of a service must not end the
+        // brokers. The owner ends them explicitly, because such a view shares `brokers` and could
+        // keep them alive after the directory and the runtime are gone.
         if self.data_dir.is_some() {
             self.services.clear();
             let brokers = std::mem::take(&mut *self.brokers.lock());
@@ -257,8 +258,8 @@ impl EmbeddedCluster {
         Ok(cluster)
     }
 
-    /// Waits until the registry has a controller. It does not poll, because each start of a cluster
-    /// would take longer.
+    /// Waits until the registry has a controller. It watches the registry instead of using
+    /// [`wait`](Self::wait), whose polling would slow down each start of a cluster.
     async fn wait_for_election(&self) -> Result<(), ClusterError> {
         let mut view = self.registry.watch();
         let elected = async { view.wait_for(|view| view.controller.is_some()).await.is_ok() };
@@ -458,12 +459,14 @@ impl EmbeddedCluster {
         let name = &topic.name;
         self.ask_controller(|controller| {
             let topics = vec![topic.clone()];
-            async move { controller.create_topics(topics, false, WAIT_TIMEOUT).await }
+            let validate_only = false;
+            async move { controller.create_topics(topics, validate_only, WAIT_TIMEOUT).await }
         })
         .await?;
 
         // Wait until the topic is served. The controller has waited for the other brokers, but it
-        // or a leader may have died meanwhile.
+        // or a leader may have died meanwhile. The description is empty here, because what is
+        // missing is only known after a timeout.
         let served = self.wait("", |cluster| cluster.is_ready(name)).await;
         served.map_err(|error| match error {
             ClusterError::TimedOut { waited, .. } => {
@@ -561,7 +564,8 @@ impl EmbeddedCluster {
     /// Like [`kill`](Self::kill). [`ClusterError::Broker`] if data could not be flushed; the broker
     /// has stopped anyway.
     pub async fn stop(&self, id: i32) -> Result<(), ClusterError> {
-        self.stop_broker(id, true).await
+        let is_fault = true;
+        self.stop_broker(id, is_fault).await
     }
 
     /// Stops a broker. `is_fault` is false when the whole cluster shuts down, which the journal
@@ -681,7 +685,8 @@ impl EmbeddedCluster {
             let next = running.iter().find(|id| Some(**id) != controller).or(running.first());
             let Some(id) = next else { return outcome };
 
-            let stopped = self.stop_broker(*id, false).await;
+            let is_fault = false;
+            let stopped = self.stop_broker(*id, is_fault).await;
             outcome = outcome.and(stopped);
         }
     }
@@ -796,7 +801,8 @@ impl EmbeddedCluster {
 fn leads(brokers: &BTreeMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
     let Some(broker) = brokers.get(&id) else { return false };
     let partition = broker.context().replica_manager.partition(topic, number);
-    partition.is_ok_and(|partition| partition.check_leader(-1).is_ok())
+    let any_epoch = -1;
+    partition.is_ok_and(|partition| partition.check_leader(any_epoch).is_ok())
 }
 
 /// Whether a broker is paused or in a black hole. Such a broker may not know yet that it was
@@ -832,7 +838,8 @@ fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
     Ok(())
 }
 
-/// The number of brokers whose data is in a cluster's directory.
+/// The number of brokers whose data is in a cluster's directory. Ids start at 1, so this is the
+/// highest id, even if the directory of a lower one is missing.
 fn count_brokers(fs: &dyn FileSystem, path: &Path) -> usize {
     let ids = fs.list(path).unwrap_or_default().into_iter();
     ids.filter_map(|entry| entry.name.strip_prefix(BROKER_DIR)?.parse().ok()).max().unwrap_or(0)

@@ -104,7 +104,8 @@ impl EmbeddedCluster {
     /// [`ClusterError::UnknownTopic`], [`ClusterError::UnreadableLog`], and
     /// [`ClusterError::TimedOut`] if a partition has no leader for 30 s.
     pub async fn records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
-        self.read_topic(topic, false).await
+        let only_committed = false;
+        self.read_topic(topic, only_committed).await
     }
 
     /// Like [`records`](Self::records), but only those that a consumer with
@@ -113,7 +114,8 @@ impl EmbeddedCluster {
     /// # Errors
     /// Like [`records`](Self::records).
     pub async fn committed_records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
-        self.read_topic(topic, true).await
+        let only_committed = true;
+        self.read_topic(topic, only_committed).await
     }
 
     /// The number of partitions of a topic; `None` if it does not exist.
@@ -193,6 +195,8 @@ impl EmbeddedCluster {
         let mut appended: Option<SeenAppend> = None;
         loop {
             if let Some(leader) = self.leader_replica(topic, partition) {
+                // After a change of leader, other records may have taken these offsets. The leader
+                // epoch at the first offset tells whether the records are ours.
                 let is_in_log = |append: &SeenAppend| {
                     *append.offsets.end() < leader.reader().log_end_offset()
                         && append.epochs.contains(&leader.epoch_for_offset(*append.offsets.start()))
@@ -211,13 +215,14 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Returns `None` after a transient error.
+    /// Appends `records` to the leader's log, without waiting for the followers. Returns `None`
+    /// after a transient error.
     async fn append(
         &self,
         leader: &Arc<Partition>,
         records: Bytes,
     ) -> Result<Option<SeenAppend>, ClusterError> {
-        let id = leader.leader().0;
+        let (id, _epoch) = leader.leader();
         let Some(broker) = self.available_broker(id) else { return Ok(None) };
 
         let now_ms = broker.clock.now_ms();
@@ -265,7 +270,7 @@ impl EmbeddedCluster {
     async fn read_topic(
         &self,
         topic: &str,
-        is_committed: bool,
+        only_committed: bool,
     ) -> Result<Vec<StoredRecord>, ClusterError> {
         let count = self
             .partition_count(topic)
@@ -273,7 +278,7 @@ impl EmbeddedCluster {
 
         let mut records = Vec::new();
         for partition in 0..count {
-            records.extend(self.read_from(topic, partition, 0, is_committed).await?);
+            records.extend(self.read_from(topic, partition, 0, only_committed).await?);
         }
         Ok(records)
     }
@@ -283,10 +288,10 @@ impl EmbeddedCluster {
         topic: &str,
         partition: i32,
         offset: i64,
-        is_committed: bool,
+        only_committed: bool,
     ) -> Result<Vec<StoredRecord>, ClusterError> {
         let read =
-            move |view: &PartitionView<'_>| read_records(view, partition, offset, is_committed);
+            move |view: &PartitionView<'_>| read_records(view, partition, offset, only_committed);
         self.read_partition(topic, partition, read).await
     }
 
@@ -301,6 +306,7 @@ impl EmbeddedCluster {
             let offsets = offset.max(view.log.log_start_offset())..view.high_watermark;
             let aborted = view.log.aborted_transactions(offsets.start, offsets.end);
 
+            // Stop at the first batch with records that are neither markers nor aborted.
             let mut is_empty = true;
             read_batches(view, offsets, &mut |batch| {
                 is_empty = batch.is_control() || is_aborted(batch.header(), &aborted);
@@ -360,7 +366,8 @@ impl EmbeddedCluster {
         let context = Arc::clone(self.brokers.lock().get(&leader)?.context());
         let replica = context.replica_manager.partition(topic, partition).ok()?;
 
-        let is_leader = !is_unavailable(&context) && replica.check_leader(-1).is_ok();
+        let any_epoch = -1;
+        let is_leader = !is_unavailable(&context) && replica.check_leader(any_epoch).is_ok();
         (is_leader && replica.knows_high_watermark()).then_some(replica)
     }
 }
@@ -387,7 +394,8 @@ pub(super) fn read_batches(
     let Range { start: mut next_offset, end } = offsets;
 
     while next_offset < end {
-        let read = view.log.read(next_offset, READ_BYTES, end, true)?;
+        let min_one_message = true;
+        let read = view.log.read(next_offset, READ_BYTES, end, min_one_message)?;
         if read.next_offset <= next_offset {
             return Err(format!("the log ends at offset {next_offset}, expected {end}").into());
         }
@@ -415,11 +423,12 @@ fn read_records(
     view: &PartitionView<'_>,
     partition: i32,
     offset: i64,
-    is_committed: bool,
+    only_committed: bool,
 ) -> ReadResult<Vec<StoredRecord>> {
     let start = offset.max(view.log.log_start_offset());
-    let end = if is_committed { view.last_stable_offset } else { view.high_watermark };
-    let aborted = if is_committed { view.log.aborted_transactions(start, end) } else { Vec::new() };
+    let end = if only_committed { view.last_stable_offset } else { view.high_watermark };
+    let aborted =
+        if only_committed { view.log.aborted_transactions(start, end) } else { Vec::new() };
 
     let mut records = Vec::new();
 

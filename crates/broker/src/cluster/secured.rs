@@ -227,8 +227,9 @@ impl SecuredSetup {
             let properties = self.log_in(address.clone(), user);
             let mut parts = Vec::new();
             for (key, value) in properties.iter() {
-                // A line break in a value is `\n`, and a backslash continues the value in the next
-                // line.
+                // Write `key=value`. In a properties file, a line break within a value is written
+                // as `\n`, and a backslash at the end of a line continues the value on the next
+                // one.
                 let separators = ["="].into_iter().chain(std::iter::repeat("\\n\\\n  "));
                 parts.push(key);
                 parts.extend(separators.zip(value.lines()).flat_map(<[&str; 2]>::from));

@@ -145,7 +145,8 @@ impl ServiceLogs {
     /// # Errors
     /// Like [`EmbeddedCluster::records`].
     pub async fn read(&self, topic: &str, offset: i64) -> Result<Vec<StoredRecord>, ClusterError> {
-        self.0.read_from(topic, 0, offset, false).await
+        let only_committed = false;
+        self.0.read_from(topic, 0, offset, only_committed).await
     }
 
     /// Appends records as one batch, and returns the offset of the first one.
@@ -207,8 +208,10 @@ impl EmbeddedCluster {
 
         let failed =
             |source| BrokerError::Bind { listener: name.to_owned(), address: bind, source };
-        let listener =
-            Host::new(host_id, Arc::clone(&self.network)).bind(name, bind, true).map_err(failed)?;
+        let is_for_clients = true;
+        let listener = Host::new(host_id, Arc::clone(&self.network))
+            .bind(name, bind, is_for_clients)
+            .map_err(failed)?;
         let local = listener.local_addr().map_err(failed)?;
         let address = HostPort { host: &advertised_host, port: local.port() }.to_string();
         let listener = ServiceListener { listener, address: local, advertised_host };

@@ -100,7 +100,8 @@ impl EmbeddedCluster {
                     });
                 }
 
-                // Reading a large topic must leave the CPU to the code under test.
+                // Reading a large topic takes CPU time from the code under test, so pause for twice
+                // as long as the last look took, within limits.
                 sleep(RETRY_INTERVAL.max(looked_at.elapsed() * 2).min(FIRST_LOOK_TIMEOUT)).await;
             }
         };

@@ -99,6 +99,8 @@ pub(super) fn join_places(mut places: Vec<Evidence>) -> Vec<Evidence> {
         (&a.topic, a.partition, a.offsets).cmp(&(&b.topic, b.partition, b.offsets))
     });
 
+    // `joined` is the earlier place. If the closure returns true, `next` has been merged into it
+    // and is removed.
     places.dedup_by(|next, joined| {
         let is_same_partition = (&next.topic, next.partition) == (&joined.topic, joined.partition);
         match (&mut joined.offsets, next.offsets) {
@@ -159,6 +161,7 @@ impl Finding {
         }
     }
 
+    /// Sets the evidence, of which only the first [`MAX_EVIDENCE`] places are kept.
     pub(super) fn at(mut self, mut places: Vec<Evidence>) -> Self {
         places.truncate(MAX_EVIDENCE);
         self.evidence = places;

@@ -107,7 +107,8 @@ fn fault_free_since(
             (FaultScope::Nothing, _) => {}
             (FaultScope::Client(id), _) if facts.name(client).id != *id => {}
             (_, Some(end)) if end <= to => since = since.max(end),
-            // The cluster goes on without a broker that stays down.
+            // A broker fault that has not ended is no excuse if it began long before `from`,
+            // because the cluster has had the time to fail over.
             (scope, None) if !scope.brokers().is_empty() && fault.from + MIN_BLOCK < from => {}
             _ => return None,
         }
@@ -126,14 +127,16 @@ pub(super) fn members(facts: &ReportInput) -> Vec<Finding> {
             .map(|timeout| member.seen_at + timeout)
             .filter(|at| *at < journal.now);
 
-        // A member that a fault keeps from its coordinator cannot leave. It joins again with
-        // another id.
+        // A member cannot leave while a fault keeps it from its coordinator, and its client later
+        // rejoins with another member id. So report a member only if there was no fault between its
+        // last request and its expiry.
         let until = expired_at.unwrap_or(journal.now);
         let is_fault_free =
             fault_free_since(facts, member.client, member.seen_at, until) == Some(member.seen_at);
 
-        // A client whose member was removed learns that with its next request, and then joins with
-        // another id.
+        // A client whose member was removed learns that with its next request, and then rejoins
+        // with another member id. So if the same client has a later member in this group, it has
+        // not ended without leaving.
         let is_successor = |other: &SeenMember| {
             (other.client, &other.group) == (member.client, &member.group)
                 && other.first_seen_at > member.seen_at

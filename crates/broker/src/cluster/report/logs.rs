@@ -29,9 +29,9 @@ pub(super) struct LogSummary {
 pub(super) struct BatchSummary {
     pub(super) offsets: Range<i64>,
     pub(super) leader_epoch: i32,
-    /// Less than its offsets after a compaction.
+    /// The number of records. After a compaction, it can be less than the length of `offsets`.
     pub(super) records: u64,
-    /// Its position in [`LogSummary::transactions`].
+    /// The index of the batch's transaction in [`LogSummary::transactions`].
     pub(super) transaction: Option<usize>,
 }
 
@@ -121,7 +121,8 @@ impl LogSummary {
                         state.hash_one((hash, header.key, header.value))
                     });
 
-                // A copy, so that the values need not stay in memory.
+                // Copy the key. A slice would keep the whole batch in memory, with all of its
+                // values.
                 let key = record.key.as_deref().map(Bytes::copy_from_slice);
                 log.records.push(RecordDigest {
                     offset: record.offset,
@@ -171,7 +172,8 @@ impl LogSummary {
             return Some(append.epochs.contains(&batch.leader_epoch));
         }
 
-        // `batches` has no markers. If one has this offset, it has replaced the append.
+        // `batches` does not include transaction markers. If a marker has this offset, the append
+        // was truncated away and the marker has taken its place.
         let is_marker =
             self.transactions.iter().any(|txn| txn.marker.is_some() && txn.offsets.end == first);
         if is_marker { Some(false) } else { None }

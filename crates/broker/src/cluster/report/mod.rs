@@ -1,8 +1,8 @@
 //! [`Report`]: the lost records, duplicates and stalls of a cluster's clients.
 //!
-//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the
-//! `ReportInput`. All findings come from the pure function `derive_report`. A finding must never
-//! accuse a sound client, so each rule leaves out what the cluster cannot know.
+//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Together they form
+//! the `ReportInput`. All findings come from the pure function `derive_report`. A finding must
+//! never blame a correct client, so each rule reports only what the cluster can know.
 
 mod advice;
 mod derivation;
@@ -87,14 +87,16 @@ impl ReportRequest<'_> {
             return Err(ClusterError::UnknownTopic(input.clone()));
         }
 
-        // The journal first: the logs must not be older than its last append.
+        // Copy the journal before reading the logs. Otherwise an append in between would be in the
+        // journal but not in the logs, and would be reported as lost.
         let Some(journal) = cluster.journal.copy() else {
             let gap = "the journal is off: start the journal, or play a scenario, before the \
                        clients work";
             return Ok(derive_report(&ReportInput::default(), vec![gap.to_owned()]));
         };
 
-        // Retries are recognized by their content, so the records of these topics are needed.
+        // A client may have retried an append that is in doubt. Retries are recognized by their
+        // content, so we need the records of these topics, and not only their batch headers.
         let unacknowledged = journal.events.iter().filter_map(|event| match &event.action {
             ClientAction::Append(append) if append.is_in_doubt() => Some(append.partition.topic),
             _ => None,

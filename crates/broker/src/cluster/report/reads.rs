@@ -66,7 +66,8 @@ pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
                 let start = batch.offsets.start.max(offsets.start).max(log.offsets.start);
                 let passed = start..batch.offsets.end.min(offsets.end);
 
-                // Compaction hides which records a part of a batch has.
+                // If compaction has removed records from the batch, we do not know which. Assume
+                // that all of them were in the skipped part, so that the count is never too high.
                 let removed =
                     batch.offsets.end.abs_diff(batch.offsets.start).saturating_sub(batch.records);
                 let records =
@@ -113,7 +114,8 @@ struct Skip {
     offsets: Range<i64>,
     client: ClientIndex,
     at: Millis,
-    /// Whether a fetch has passed them before a commit did.
+    /// Whether a fetch jumped over these offsets before a commit passed them, which suggests an
+    /// offset reset.
     is_reset: bool,
 }
 
@@ -142,15 +144,20 @@ fn skips(
         .collect();
     let Some((first_event, first_fetch)) = own.first() else { return Vec::new() };
 
+    // A commit that comes neither from a member nor from one of the readers is an operator's reset
+    // of the offsets.
     let readers: BTreeSet<_> = own.iter().map(|(event, _)| event.client).collect();
     let (commits, resets): (Commits<'_>, Commits<'_>) = commits
         .iter()
         .filter(|(event, _)| event.at >= first_event.at)
         .partition(|(event, commit)| commit.is_by_member || readers.contains(&event.client));
     let end = commits.iter().map(|(_, commit)| commit.offset).max().unwrap_or(0);
-    // An operator who resets the offsets skips records on purpose.
+    // An operator who resets the offsets skips records on purpose, so look only beyond the furthest
+    // reset.
     let start = resets.iter().map(|(_, commit)| commit.offset).fold(first_fetch.from, i64::max);
 
+    // Finds the client that is responsible for a range of unsent offsets; `None` if no client is to
+    // blame.
     let skip = |offsets: Range<i64>| {
         let (committed, _) = commits.iter().find(|(_, commit)| commit.offset > offsets.start)?;
         let Some(position) = own.iter().position(|(_, fetch)| fetch.from > offsets.start) else {
@@ -192,6 +199,7 @@ fn unsent(offsets: Range<i64>, fetches: &Fetches<'_>) -> Vec<Range<i64>> {
         .map(|(_, fetch)| (fetch.from, fetch.to))
         .filter(|(from, to)| from < to)
         .collect();
+    // An empty range at the end makes the loop also report the part after the last fetch.
     sent.push((offsets.end, offsets.end));
     sent.sort_unstable();
 
@@ -263,11 +271,13 @@ pub(super) fn compare_keys(
     earlier: &[Finding],
     gaps: &mut Vec<String>,
 ) -> Vec<Finding> {
-    let inputs = key_places(facts, input, true, gaps);
-    let outputs = key_places(facts, output, false, gaps);
+    let is_input = true;
+    let inputs = key_places(facts, input, is_input, gaps);
+    let outputs = key_places(facts, output, !is_input, gaps);
 
     let client = program_client(facts, input, output).map(|client| facts.name(client));
 
+    // The number of records of a topic that the earlier findings of one kind account for.
     let explained = |kind, topic: &str| -> u64 {
         let is_about = |finding: &&Finding| {
             finding.kind == kind && finding.evidence.iter().any(|place| place.topic == topic)
@@ -288,7 +298,7 @@ pub(super) fn compare_keys(
     let missing: Vec<_> = inputs
         .iter()
         .filter(|(key, _)| is_whole && !outputs.contains_key(*key))
-        .filter_map(|(_, at)| at.first().copied())
+        .filter_map(|(_, places)| places.first().copied())
         .collect();
     if !missing.is_empty() {
         let count = missing.len() as u64;
@@ -311,9 +321,11 @@ pub(super) fn compare_keys(
         });
     }
 
-    // The program may have lost these records, or may combine the records of a key on purpose.
-    let fewer =
-        inputs.iter().filter_map(|(key, at)| at.len().checked_sub(outputs.get(*key)?.len()));
+    // A key is in the output, but less often than in the input. The program may have lost the other
+    // records, or may combine the records of a key on purpose. So this is a gap, not a finding.
+    let fewer = inputs
+        .iter()
+        .filter_map(|(key, places)| places.len().checked_sub(outputs.get(*key)?.len()));
     let fewer = fewer.sum::<usize>() as u64;
     if is_whole && fewer > 0 {
         gaps.push(format!(
@@ -323,9 +335,11 @@ pub(super) fn compare_keys(
         ));
     }
 
+    // If a key is twice in the input and five times in the output, its last three output records
+    // are extra.
     let extra: Vec<_> = outputs
         .iter()
-        .filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..))
+        .filter_map(|(key, places)| places.get(inputs.get(*key)?.len()..))
         .flatten()
         .copied()
         .collect();

@@ -20,7 +20,8 @@ use crate::faults::journal::{
 
 /// A shorter stall is reported only if it is above the caller's limit.
 const MIN_STALL: Millis = 2_000;
-/// The number of successes without a fault that show a client's usual pauses.
+/// A client's usual pauses count as known after this many successes without a fault. Before that,
+/// no pause is reported.
 const MIN_SAMPLES: u32 = 3;
 /// A client that gives up on a silent broker sooner has a short timeout already, and needs no
 /// advice.
@@ -36,11 +37,11 @@ struct Pause {
     measure: WorkIndicator,
     partition: JournalPartition,
     broker: i32,
-    /// When the work was there.
+    /// Since when the client had work to do.
     wanted_at: Millis,
     /// The success before this one.
     previous_at: Millis,
-    /// The number of offsets that a reader was sent then.
+    /// The number of offsets that a reader received with its previous fetch from this partition.
     previous_offsets: u64,
     at: Millis,
     /// Whether the client needs a coordinator.
@@ -76,9 +77,11 @@ enum WorkIndicator {
     Backlog,
 }
 
+/// A pause that is long enough to be reported.
 #[derive(Debug, Clone, Copy)]
 struct Stall {
     pause: Pause,
+    /// The start of the pause, moved forward by the time for which the client is excused.
     since: Millis,
 }
 
@@ -148,11 +151,13 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
 
     let longest = |stalls: &[Stall]| stalls.iter().map(Stall::length).max().unwrap_or(0);
     let certain = stalls.iter().filter(|((_, measure), _)| *measure != WorkIndicator::Silence);
-    let certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
+    let longest_certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
 
-    // A program that reads nothing also writes nothing, so report the two as one stall.
+    // A program that reads nothing also writes nothing, so a silent producer is usually only the
+    // consequence of another stall. Report it only if it is more than twice as long as each of
+    // those.
     let reported = stalls.iter().filter(|((_, measure), stalls)| {
-        *measure != WorkIndicator::Silence || longest(stalls) > certain * 2
+        *measure != WorkIndicator::Silence || longest(stalls) > longest_certain * 2
     });
 
     let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
@@ -165,8 +170,9 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
 /// Returns the times in which a reader may have been busy with the records that it was sent. They
 /// do not overlap.
 ///
-/// Its pace is how long it lets records wait without a fault, for each record of its previous
-/// fetch. A quick reader is never busy.
+/// The reader's pace is the time for which it lets new records wait while there is no fault,
+/// divided by the number of records in its previous fetch. At 10 ms per record, a fetch of 500
+/// records excuses up to 15 s: 5 s times [`PACE_MARGIN`].
 fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec<Range<Millis>> {
     let own = || {
         pauses.iter().filter(|pause| {
@@ -183,6 +189,8 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
     }
     let time_for = |count: u64| count.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
 
+    // Assume that the program writes output for each record if the clients wrote at least half as
+    // many records as were counted above.
     let written = || facts.appends().filter(|(event, _)| event.client.is_some());
     let writes_each_record =
         written().map(|(_, append)| append.records()).sum::<u64>() * 2 >= offsets;
@@ -194,6 +202,7 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
         let mut end = pause.at.min(start.saturating_add(time_for(pause.previous_offsets)));
 
         // A program that writes output for each record is no longer busy when its output ends.
+        // Follow the writes after `start` up to the first long gap between two of them.
         if writes_each_record {
             let mut last = start;
             let gap = MIN_STALL.max(time_for(1));
@@ -222,8 +231,11 @@ fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec
 
 /// Returns the pause before each successful write and fetch of a client, in the order of time.
 fn pauses(facts: &ReportInput) -> Vec<Pause> {
+    // For each partition, when each batch was appended, by its last offset.
     let mut appended = HashMap::<JournalPartition, BTreeMap<i64, Millis>>::new();
+    // The last success of a client in a partition, or with `None` in any partition.
     let mut last = HashMap::<(ClientIndex, ClientRole, Option<JournalPartition>), Millis>::new();
+    // The number of offsets in a client's last fetch from a partition.
     let mut last_sent = HashMap::<(ClientIndex, JournalPartition), u64>::new();
     let mut pauses = Vec::new();
 
@@ -273,12 +285,19 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
                     );
                 }
                 if let Some(previous) = last.insert((client, ClientRole::Writer, None), at) {
-                    add(WorkIndicator::Silence, append.partition, previous, previous, true);
+                    let is_coordinated = true;
+                    add(
+                        WorkIndicator::Silence,
+                        append.partition,
+                        previous,
+                        previous,
+                        is_coordinated,
+                    );
                 }
             }
             ClientAction::Fetch(fetch) => {
-                // The first fetch of a partition can follow any time in which another member had
-                // it.
+                // There is no pause before a client's first fetch from a partition, because another
+                // member may have owned the partition until then.
                 let previous = last.insert((client, ClientRole::Reader, Some(fetch.partition)), at);
                 let batch = appended
                     .get(&fetch.partition)
@@ -288,7 +307,14 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
                     && fetch.to > fetch.from
                 {
                     let wanted_at = previous.max(*appended_at).max(stable_at(facts, fetch));
-                    add(WorkIndicator::Backlog, fetch.partition, wanted_at, previous, true);
+                    let is_coordinated = true;
+                    add(
+                        WorkIndicator::Backlog,
+                        fetch.partition,
+                        wanted_at,
+                        previous,
+                        is_coordinated,
+                    );
                 }
             }
             _ => {}
@@ -313,7 +339,8 @@ fn stable_at(facts: &ReportInput, fetch: &SeenFetch) -> Millis {
 /// Since when the cluster could have served the request that ends a pause.
 fn servable_at(facts: &ReportInput, pause: &Pause) -> Millis {
     let journal = &facts.journal;
-    // Each epoch counts: acks=all also waits until a dead follower has left the ISR.
+    // Each new leader epoch counts, even with the same leader, because a write with acks=all also
+    // has to wait until a dead follower has left the ISR.
     let elections = journal.leaders.iter().filter(|seen| {
         seen.partition == pause.partition || (seen.is_internal && pause.is_coordinated)
     });

@@ -30,8 +30,9 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
                 let Some(log) = facts.logs.get(&append.partition) else { continue };
                 match log.has_kept(append) {
                     Some(false) => {}
-                    // The log no longer shows whether it had these records, and an election since
-                    // then can have lost them, because the producer did not wait for the followers.
+                    // Retention or compaction has removed these offsets, so the log no longer shows
+                    // whether it kept the records. With acks=0 or acks=1, a later election may have
+                    // lost them, so report that evidence is missing.
                     None if append.acks >= 0
                         && last_election.get(&append.partition) > Some(&event.at) =>
                     {
@@ -43,6 +44,7 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
                 let offsets = *append.offsets.start()..append.offsets.end() + 1;
                 (append.partition, Some(offsets), append.records(), append.acks)
             }
+            // With acks=0, the producer does not learn that the broker has refused its records.
             ClientAction::Refusal { partition, records, acks: 0, .. }
                 if facts.logs.contains_key(partition) =>
             {
@@ -178,14 +180,16 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
 
 /// Returns the copies of one content that repeat an earlier copy without an acknowledgement.
 fn retries<'a>(facts: &ReportInput, copies: &[WrittenRecord<'a>]) -> Vec<WrittenRecord<'a>> {
-    // A client that repeats a record that was not in doubt sends equal records on purpose. Only the
-    // timestamp then marks a retry.
-    let is_common = copies.iter().rev().skip(1).any(|copy| !copy.is_in_doubt);
+    // If a client repeats a record that was not in doubt, it sends equal records on purpose. In
+    // that case, a copy counts as a retry only if it also has the timestamp of the original.
+    let repeats_on_purpose = copies.iter().rev().skip(1).any(|copy| !copy.is_in_doubt);
+    // The copies in doubt whose retry has not been found yet, by their timestamp if that matters.
     let mut waiting = HashMap::<Option<i64>, VecDeque<WrittenRecord<'a>>>::new();
     let mut retries = Vec::new();
 
     for copy in copies {
-        let originals = waiting.entry(is_common.then_some(copy.record.timestamp)).or_default();
+        let timestamp = repeats_on_purpose.then_some(copy.record.timestamp);
+        let originals = waiting.entry(timestamp).or_default();
         if let Some(original) =
             originals.pop_front_if(|original| can_repeat(copy.append, original.append))
             && !facts.has_crashed(copy.event.client, original.event.at, copy.event.at)
@@ -204,7 +208,8 @@ fn retries<'a>(facts: &ReportInput, copies: &[WrittenRecord<'a>]) -> Vec<Written
 /// Whether `copy` can be a retry of `original`. A client retries only after it has lost the
 /// connection, or has got an error.
 fn can_repeat(copy: &SeenAppend, original: &SeenAppend) -> bool {
-    // The retry of an idempotent producer has the same sequence number, and is not appended.
+    // A broker recognizes the retry of an idempotent producer and does not append it. So a second
+    // append with the same producer id and epoch has a new sequence number, and is no retry.
     let producer = |append: &SeenAppend| (append.producer_id, append.producer_epoch);
     let is_next_sequence = copy.producer_id >= 0 && producer(copy) == producer(original);
 

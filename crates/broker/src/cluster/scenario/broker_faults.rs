@@ -25,6 +25,7 @@ const RESTART_HOLD: Duration = Duration::from_secs(5);
 const LOST_RESPONSES: usize = 3;
 /// The pause between two lost responses, which lets the client's retry succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
+/// Completes the message "no client ... a topic" of [`ScenarioRunner::wait_for_work`].
 const ANY_WORK: &str = "kept working on";
 
 fn is_write(work: &Work) -> bool {
@@ -56,8 +57,9 @@ impl ScenarioRunner<'_> {
             return not_tested("the cluster has only one bootstrap address");
         };
 
-        // Clients that are already connected know the other brokers already. The journal may not
-        // have seen them yet.
+        // Only a new client tests the bootstrap list, because one that is connected already knows
+        // the other brokers. Ask the table of connections, since the journal may not have seen such
+        // a client yet.
         let connected = self.cluster.clients.connected_ids();
         let silence = self.cluster.black_hole(first)?;
         let silent_at = self.now();
@@ -99,8 +101,8 @@ impl ScenarioRunner<'_> {
 
         let is_hurt =
             |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
-        // The first write may be the marker of a transaction. The client then waits for it, and
-        // sends no record.
+        // The first held write may be the marker of a transaction. The client then waits for that
+        // marker and sends no more records, so also look for unreplicated data in the leader's log.
         let holds_a_write = || {
             touched
                 .iter()
@@ -130,9 +132,9 @@ impl ScenarioRunner<'_> {
         self.finish(&touched, since).await
     }
 
-    /// Keeps the new records of the written topics from the followers of `leader`. A cut of its
-    /// network would also stop the commits and the input of the client, which would then have
-    /// nothing to write.
+    /// Stops the replication of the topics in `work` from `leader` to its followers. We do not
+    /// partition the network instead, because that would also stop the client's commits and its
+    /// input, and it would have nothing to write.
     fn hold_replication(&self, leader: i32, work: &[Work]) -> FaultGuard {
         let topics: BTreeMap<_, _> =
             work.iter().map(|work| (work.partition.topic, self.topic_of(work))).collect();
@@ -226,7 +228,8 @@ impl ScenarioRunner<'_> {
             .choose(asked)
             .or_else(|| self.cluster.running().first().copied())
             .unwrap_or_default();
-        // A client that keeps its connection to the stale broker asks it again.
+        // Move the leaderships of another broker if possible. The client then keeps its connection
+        // to the stale broker, and asks it for the new leaders.
         let elsewhere: Vec<Work> =
             work.iter().filter(|work| work.broker != stale).copied().collect();
         let (leader, touched) =

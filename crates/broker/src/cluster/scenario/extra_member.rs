@@ -26,11 +26,12 @@ const CLIENT_ID: &str = "0-milena-scenario";
 const CLIENT_HOST: &str = "/127.0.0.1";
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long it waits for partitions in a stable group. With the cooperative protocols, they come
-/// after the others' next heartbeat.
+/// How long the extra member waits for partitions in a stable group. With the cooperative
+/// protocols, it gets them only after the next heartbeat of the other members.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Why a visit has tested nothing. It completes a sentence about the extra member.
+/// The error says why the visit has tested nothing. It completes the sentence "the other member of
+/// group G ...".
 type VisitResult = Result<(), String>;
 
 fn refused(code: ErrorCode) -> String {
@@ -46,8 +47,8 @@ fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
     let version = i16::from_be_bytes(*metadata.first_chunk::<2>()?);
     let Some(ConsumerProtocolSubscription { topics, user_data, .. }) = decode_embedded(metadata)
     else {
-        // Faust and kafka-go label the fields of version 0 with a later version. Their leaders can
-        // read what their members write.
+        // Faust and kafka-go write the fields of version 0 under a later version number, which we
+        // cannot decode. Their group leaders can, so pass the bytes on unchanged.
         return Some(metadata.clone());
     };
 
@@ -78,7 +79,7 @@ struct LeaveTimer {
 }
 
 impl LeaveTimer {
-    /// `None` while it stays.
+    /// Returns the result of the visit when it is time to leave, and `None` until then.
     fn check(&mut self, has_partitions: bool) -> Option<VisitResult> {
         if has_partitions {
             self.assigned_at.get_or_insert_with(Instant::now);

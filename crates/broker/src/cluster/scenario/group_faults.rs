@@ -22,8 +22,9 @@ const COMMIT_MARGIN_MS: Millis = 300;
 /// The end of a transaction follows its offsets within this time.
 const END_TXN_DELAY: Duration = Duration::from_millis(300);
 
-/// How long writes are held for a commit that passes them. The time until a client's first commit
-/// shows its interval.
+/// How long the client's writes are held while we wait for a commit that passes them: one commit
+/// interval and a second. The time until the client's first commit is our estimate of that
+/// interval.
 fn crash_hold(time_to_first_commit: Millis) -> Duration {
     Duration::from_millis(time_to_first_commit.max(USUAL_COMMIT_INTERVAL_MS))
         + Duration::from_secs(1)
@@ -56,7 +57,8 @@ impl ScenarioRunner<'_> {
         let mut commits = self.status().commits;
         commits.retain(is_new);
 
-        // The offsets of a transaction arrive just before its end.
+        // A transaction commits its offsets just before it ends. Wait a moment and look again, so
+        // that the end of the transaction is among the candidates.
         if !commits.is_empty() {
             sleep(END_TXN_DELAY).await;
             commits = self.status().commits;
@@ -100,7 +102,8 @@ impl ScenarioRunner<'_> {
                 }
             }
 
-            // During a rebalance, the members of a classic group have no partitions.
+            // During a rebalance, the members of a classic group have no partitions. So if we have
+            // found members but no partitions, look again.
             if !groups.is_empty() || !has_members || Instant::now() >= until {
                 break;
             }
@@ -149,8 +152,8 @@ impl ScenarioRunner<'_> {
         let hold = crash_hold(commit.at.saturating_sub(client.first_request_at.max(self.began_at)));
         let client_id = client.name.id;
 
-        // A transaction must have records in the log to block readers. So its end is held, and not
-        // its writes.
+        // An open transaction blocks readers only if it has records in the log. So for a
+        // transactional client, hold its EndTxn instead of its writes.
         let is_transaction = matches!(commit.of, CoordinatorKey::Transaction(_));
         let api = if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce };
         let intercept = Intercept::on(api).client_id(&client_id);
@@ -161,6 +164,8 @@ impl ScenarioRunner<'_> {
             return not_tested("the client wrote nothing after the fault had begun");
         }
 
+        // Give the client the chance to commit offsets whose output is still held. If it does, the
+        // crash loses that output.
         let after = self.now() + COMMIT_MARGIN_MS;
         let has_committed = |status: &JournalStatus| {
             status

@@ -13,8 +13,8 @@ use crate::cluster::{ClusterError, EmbeddedCluster};
 use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work, to_millis};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a client that works gets to show what a scenario needs. Most libraries commit every
-/// 5 s.
+/// How long a working client gets to send the request that a scenario needs, such as a commit. Most
+/// libraries commit every 5 s.
 const NEED_TIMEOUT: Duration = Duration::from_secs(12);
 /// A client works steadily after this number of successes, spread over [`STEADY_MS`]. They show its
 /// usual pauses.
@@ -123,11 +123,12 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// Waits until a client works steadily in a way that `is_needed`, and returns the work that is
-    /// going on. If none does, the reason reads "no client", followed by `lack`.
+    /// Waits until a client steadily does work that `is_needed` accepts, and returns all recent
+    /// work. If no client does, the scenario is not tested, and `activity` completes the reason:
+    /// "wrote to" gives "no client wrote to orders".
     pub(super) async fn wait_for_work(
         &self,
-        lack: &str,
+        activity: &str,
         is_needed: impl Fn(&Work) -> bool,
     ) -> Result<Vec<Work>, EarlyEnd> {
         let is_new = |work: &&Work| work.count > 0 && work.last_at >= self.began_at;
@@ -147,7 +148,7 @@ impl ScenarioRunner<'_> {
 
         let work = self.recent_work();
         if !work.iter().filter(is_new).any(is_needed) {
-            return not_tested(format!("no client {lack} {}", self.describe_topic()));
+            return not_tested(format!("no client {activity} {}", self.describe_topic()));
         }
         if self.is_program_done() {
             return not_tested("the program's work was over before the fault");
@@ -277,13 +278,15 @@ impl ScenarioRunner<'_> {
     pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         self.restore().await?;
 
-        // A client can be without a connection while it backs off.
+        // A client can be without a connection while it backs off, so it counts as ended only after
+        // a grace period.
         let patience = NEED_TIMEOUT.min(self.timeout / 2);
         let healed_at = self.now();
-        let healed = Some(Healed { at: healed_at, ends_count_at: healed_at + to_millis(patience) });
+        let healed = Some(Healed { at: healed_at, grace_until: healed_at + to_millis(patience) });
         let has_resumed =
             |status: &JournalStatus| find_idle(status, touched, since, healed).is_none();
 
+        // The supervisor of a program judges by itself whether the program has recovered.
         if self.program.is_some() {
             self.wait_for_need(has_resumed).await;
             return Ok(());
@@ -298,7 +301,8 @@ impl ScenarioRunner<'_> {
                 .collect();
             let Some(idle) = find_idle(&status, &awaited, since, healed) else { break };
 
-            // The output goes to other topics than that of the scenario.
+            // Look at all topics, because the reader's output goes to another topic than the
+            // scenario's.
             let of_all_topics = self.cluster.journal.status();
             if !is_busy(&status, idle, self.timeout)
                 && !has_recent_output(&of_all_topics, idle, healed_at, self.timeout)
@@ -314,7 +318,8 @@ impl ScenarioRunner<'_> {
     pub(super) fn expect_use(&self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         let is_touched =
             |work: &Work| touched.iter().any(|before| before.partition == work.partition);
-        // A program that is not done gets more work from its supervisor.
+        // A program that is not done gets more work from its supervisor, so it can still use these
+        // partitions later.
         let has_work_left = self.program.is_some() && !self.is_program_done();
         if has_work_left
             || self.status().work.iter().any(|work| work.last_at > since && is_touched(work))
@@ -330,7 +335,7 @@ impl ScenarioRunner<'_> {
 struct Healed {
     at: Millis,
     /// From then on, a client that has closed its connections is not waited for.
-    ends_count_at: Millis,
+    grace_until: Millis,
 }
 
 /// Returns work that its client has not taken up again. See [`ScenarioRunner::finish`].
@@ -356,13 +361,14 @@ fn find_idle<'a>(
         };
 
         let is_gone =
-            client.has_ended && healed.is_some_and(|healed| status.now > healed.ends_count_at);
+            client.has_ended && healed.is_some_and(|healed| status.now > healed.grace_until);
         !is_gone && !status.work.iter().any(has_resumed)
     })
 }
 
-/// Whether a client has never written steadily, while reading goes on. A producer of dead letters
-/// may have nothing more to write.
+/// Whether `writer` has never written steadily, while some client is reading again. The scenario
+/// does not wait for such a writer: a producer of dead letters, for example, may have nothing more
+/// to write.
 fn is_rare_writer(status: &JournalStatus, writer: &Work, healed_at: Millis) -> bool {
     if writer.role != ClientRole::Writer {
         return false;
@@ -375,8 +381,8 @@ fn is_rare_writer(status: &JournalStatus, writer: &Work, healed_at: Millis) -> b
     writes < STEADY_COUNT && status.work.iter().any(is_reading)
 }
 
-/// Whether a reader that does not fetch still commits the records that it has. That ends when it
-/// has committed them all.
+/// Whether a reader that does not fetch is still working through the records that it has, which its
+/// recent commits show.
 fn is_busy(status: &JournalStatus, idle: &Work, timeout: Duration) -> bool {
     let own =
         status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
