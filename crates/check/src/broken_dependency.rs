@@ -18,7 +18,8 @@ use super::supervisor::Phase;
 /// The dependency stays broken for at least this long, so that a program that exits also meets the
 /// error after its restart.
 const MIN_BROKEN_TIME: Duration = Duration::from_secs(3);
-/// One in so many lines of the input arrives at once when the dependency has been broken.
+/// When the dependency has been broken, a burst of the input arrives at once: its total divided by
+/// this number.
 const BURST_DIVISOR: usize = 10;
 /// A broken dependency may also make `--observe` hang, which must not prolong the fault.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -84,11 +85,12 @@ impl Run<'_> {
         })
         .await;
 
-        // A command can succeed and still break nothing. For example,
-        // `alter database ... set default_transaction_read_only` does not affect the connections
-        // that are open already. Commits alone do not show that, because a program can move its
-        // work to a retry topic. New lines alone do not either, because the command may have broken
-        // only one of two tables.
+        // Find out whether the command has broken anything. For example,
+        // `alter database ... set default_transaction_read_only` succeeds, but does not affect
+        // connections that are already open. We conclude that the program has kept working only if
+        // it has committed the burst and `--observe` prints something new. Commits alone are not
+        // enough, because a program can move its work to a retry topic. New lines alone are not
+        // enough either, because the command may have broken only one of two tables.
         let has_committed =
             burst_end > 0 && self.sample_input(&self.groups().await?).committed >= burst_end;
         if has_committed

@@ -115,8 +115,8 @@ impl Check {
             }
         }
 
-        // A CI system kills the check a few seconds after it has interrupted it, so the reports
-        // come before the containers.
+        // A CI system kills the check a few seconds after it has interrupted it, so write the
+        // reports first, and only then remove the containers.
         let written = write_reports(&mut checks);
         for engine in checks.iter().filter_map(|check| check.setup.container_engine.as_ref()) {
             engine.remove_all().await;
@@ -311,7 +311,9 @@ impl ServiceCheck {
 
         for fault in selection.faults() {
             let reason = checker.profile.reason_to_skip(fault, checker.setting());
-            // The steps at a dependency are counted only if a fault needs them.
+            // The steps at a dependency are counted only if a selected fault needs them. So if an
+            // option excludes such a fault, `reason` may only reflect the missing count, and the
+            // option is the real cause.
             let is_uncounted = matches!(fault, Fault::Dependency(_)) && !dependencies.is_empty();
             match (reason, selection.option_against(fault)) {
                 (_, Some(option)) if reason.is_none() || is_uncounted => {
@@ -323,7 +325,8 @@ impl ServiceCheck {
                     run.judgement.add(CheckVerdict::Undecided, Fact::NotApplicable(reason));
                     self.publish(run, Duration::ZERO, progress)?;
                 }
-                // Most programs have no dependency, so only those that evidently have one are told.
+                // Most programs have no dependency. Mention these faults as skipped only if
+                // `--dependency` or `--observe` suggests that there is one.
                 _ if fault.is_at_dependency() && dependencies.is_empty() && observe.is_none() => {}
                 (Some(reason), _) => {
                     self.report.skipped.entry(reason).or_default().push(fault.name());
@@ -368,7 +371,8 @@ impl ServiceCheck {
     }
 }
 
-/// Only a JUnit report can hold several services.
+/// Rejects services that would write to the same path. Only a JUnit report can hold several
+/// services.
 fn require_own_reports(checks: &[ServiceCheck]) -> anyhow::Result<()> {
     let mut paths = BTreeSet::new();
     for CheckArgs { json, html, logs, .. } in checks.iter().map(|check| &check.setup.args) {

@@ -260,14 +260,16 @@ impl Checker {
             .run(&RunPlan { patience: Patience::WhileObservable, ..plan.clone() }, outcome)
             .await?;
 
-        // `--observe` has worked after all, once the program was stopped. So the program locks its
-        // database, and may not have been done.
+        // `--observe` failed while the program was running, but worked once it was stopped. So the
+        // program locks its database, and we may have stopped it before it was done. Repeat the run
+        // with the usual patience.
         if run.facts.ending == Ending::Unobserved {
             run = self.run(&plan, outcome).await?;
         }
 
-        // The pace of a program that has committed nothing in time shows only now. A long pause is
-        // a timer, which less input does not shorten.
+        // If the program has committed nothing in time, its pace is known only now, so tell the
+        // user here if the input is too much for it. Do not if a single pause took a quarter of the
+        // time: that is a timer, which less input would not shorten.
         let Profile { work_time, result_pause, .. } = &run.profile;
         let lines = run.facts.last.fed;
         let has_long_pause = *result_pause * 4 >= *work_time;
@@ -338,8 +340,9 @@ impl Checker {
     async fn run_control(&self) -> anyhow::Result<RunResult> {
         let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Control) };
         let run = Box::pin(self.run(&plan, &mut RunOutcome::default())).await?;
-        // Otherwise the comparison could notice what the program has left undone, and still be
-        // blind to the withheld input.
+        // The control run must be complete. Otherwise the comparison could differ because of the
+        // work that the program has left undone, and we would wrongly conclude that it notices the
+        // withheld input.
         ensure!(
             judge(&run.facts, &Difference::default(), &self.guarantee).verdict == Passed,
             "the program did not finish the control run, which has nine tenths of the input and \
@@ -389,7 +392,8 @@ impl Checker {
         self.judge(&run, outcome);
 
         if run.facts.not_played.is_some() && outcome.judgement.verdict != Failed {
-            // The fault may have aimed at a broker that the program rarely needs.
+            // The fault has met nothing, perhaps because it aimed at a broker that the program
+            // rarely needs. Try once more, with other choices and a longer wait.
             plan.seed = plan.seed.wrapping_add(1);
             plan.request_timeout *= 3;
             run = self.run(&plan, outcome).await?;
@@ -403,8 +407,8 @@ impl Checker {
             self.confirm_failure(&plan, run, outcome).await?;
         }
 
-        // With `--fail-fast`, the verdict is printed right away, and the search would only delay
-        // it.
+        // Search for the round that does the damage. `--fail-fast` skips that, because the search
+        // would only delay the verdict.
         if outcome.judgement.verdict == Failed
             && !outcome.rounds.is_empty()
             && !self.setup.args.fail_fast
@@ -417,8 +421,8 @@ impl Checker {
                 headline(&reason).trim_end_matches('.')
             ));
 
-            // The failure is proven, so a run of the search that cannot be completed must not make
-            // it undecided.
+            // The failure is already proven. So ignore errors of the search, which would otherwise
+            // turn the verdict into "undecided".
             let round = self.find_harmful_round(&plan, &outcome.rounds).await.unwrap_or(None);
             outcome.judgement.facts.push(match round {
                 Some(round) => {
@@ -467,11 +471,14 @@ impl Checker {
         mut run: FinishedRun,
         outcome: &mut RunOutcome,
     ) -> anyhow::Result<()> {
+        // Would the run have avoided its failure, if the program had not needed a restart to
+        // finish?
         let without_hang = RunFacts { before_restart: None, ..run.facts.clone() };
         let is_cured_hang = run.facts.before_restart.is_some()
             && judge(&without_hang, &run.difference, &self.guarantee).verdict != Failed;
-        // After the first failure, the exit code is decided, and a program that cannot start would
-        // double the time of each further fault.
+        // Confirm a lasting hang only until the first fault has failed, which is while the patience
+        // is full. After that the exit code is decided, and confirming would double the time of
+        // each further fault for a program that cannot start.
         let is_lasting_hang = !run.facts.last.is_fetched && plan.patience == Patience::Full;
         if is_cured_hang || is_lasting_hang {
             return self.confirm_hang(plan, outcome).await;
@@ -548,7 +555,8 @@ impl Checker {
         self.progress.show_run(name, "starting");
         let output = Output::tail_only(self.setup.create_log(name)?);
 
-        // The control run must not wait for the results of the lines that it lacks.
+        // The control run lacks a tenth of the input. With a reference, it would wait in vain for
+        // the results of those lines.
         let reference = if plan.kind == RunKind::Control {
             None
         } else {

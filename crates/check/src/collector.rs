@@ -98,7 +98,8 @@ impl Collector {
     }
 }
 
-/// A key or value without a valid schema stays as it is.
+/// Converts a key and a value that have a schema to JSON. One without a valid schema stays as it
+/// is.
 async fn decode(decoder: Option<&JsonDecoder>, topic: &str, stored: &StoredRecord) -> OutputRecord {
     let mut key = stored.key.clone();
     let mut value = stored.value.clone();

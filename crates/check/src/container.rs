@@ -108,8 +108,8 @@ impl ContainerEngine {
         format!("{}{}", self.prefix, self.starts.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
-    /// Sends the container's stop signal, and kills it after `grace`. Returns false if that was
-    /// needed.
+    /// Sends the container's stop signal, and kills it after `grace`. Returns whether it has ended
+    /// in time, without the kill.
     pub(super) async fn stop(&self, name: &str, grace: Duration) -> bool {
         let started_at = Instant::now();
         let seconds = grace.as_secs().max(1);
@@ -178,8 +178,8 @@ impl ContainerEngine {
         }
 
         let mut gateways = Vec::new();
-        // Each network is asked for alone, because another program may remove one of them
-        // meanwhile.
+        // Inspect the networks one by one. Another program may remove one meanwhile, which would
+        // make a single command for all of them fail.
         for id in &ids {
             let lines = self.run(&["network", "inspect", id]).await.unwrap_or_default();
             gateways
@@ -275,8 +275,9 @@ fn parse_gateways(json: &str) -> Vec<(String, IpAddr)> {
 /// Prefers the network that the command names, then one of its compose project, and then the
 /// default network.
 fn choose_gateway(gateways: &[(String, IpAddr)], tokens: &[&str], dir: &Path) -> Option<IpAddr> {
-    // Compose calls a network PROJECT_NAME, and the project is that of `-p`, or the directory of
-    // its file.
+    // Compose names a network `<project>_<name>`, where the project is the value of `-p` or the
+    // directory of the compose file. We do not parse its options, so each word of the command and
+    // each of their directories is a candidate.
     let dirs = tokens.iter().filter_map(|token| Path::new(token).parent()).chain([dir]);
     let projects: Vec<String> = (dirs.filter_map(|dir| dir.file_name()?.to_str()))
         .chain(tokens.iter().copied())
@@ -292,8 +293,8 @@ fn choose_gateway(gateways: &[(String, IpAddr)], tokens: &[&str], dir: &Path) ->
     gateways.iter().max_by_key(|(name, _)| rank(name)).map(|(_, ip)| *ip)
 }
 
-/// A gateway is no address of this machine if the engine runs in a virtual machine or without root,
-/// or if its bridge is down.
+/// Whether `ip` is an address of this machine. The gateway of a container network is not if the
+/// engine runs in a virtual machine or without root, or if its bridge is down.
 fn is_own(ip: IpAddr) -> bool {
     TcpListener::bind((ip, 0)).is_ok()
 }

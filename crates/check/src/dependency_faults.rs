@@ -22,12 +22,12 @@ use super::supervisor::{Phase, StopSignal};
 use super::wording::describe_round;
 use crate::args::fault::DependencyFault;
 
-/// A program that takes no step for so long is not between two steps of the same work.
+/// After this time without a step, we assume that the program has finished its work on the input.
 const QUIET_TIME: Duration = Duration::from_millis(300);
 /// The shortest wait for the first step after a line, and for the end of the steps.
 const MIN_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-/// Outlasts a few quick retries.
+/// The length of a brief outage, which outlasts a few quick retries.
 const BRIEF_OUTAGE: Duration = Duration::from_secs(2);
 /// How long an outage goes on after SIGTERM, unless the program has ended. It may notice the signal
 /// only after a backoff.
@@ -37,6 +37,13 @@ const SHUTDOWN_OUTAGE: Duration = Duration::from_secs(5);
 const LINES_DURING_FAULT: usize = 10;
 /// The seed chooses how many lines precede the first round, up to this share of the input.
 const MAX_LEAD_PERCENT: u64 = 2;
+
+/// How far the program has to get with the released lines.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum InputProgress {
+    Fetched,
+    Committed,
+}
 
 impl Run<'_> {
     /// Starts the program, and learns how many steps follow its input.
@@ -99,6 +106,7 @@ impl Run<'_> {
         let profile = &self.plan.profile;
         let rounds = profile.steps.rounds(fault, self.tail_lines() > 0);
         let total = self.input.feed().map_or(0, Feed::total);
+        // The number of lines before the first round. Each later round is preceded by one line.
         let mut lead =
             1 + usize::try_from(self.plan.seed % (1 + total as u64 * MAX_LEAD_PERCENT / 100))?;
 
@@ -171,8 +179,9 @@ impl Run<'_> {
             };
             let has_input = self.release_lines(lines, end);
 
-            // Each single line gets the chance to reach the step by itself. After those, the steps
-            // add up, so that any step can be reached.
+            // While the portions are single lines, the count of steps starts again with each line.
+            // With the larger portions that follow, it keeps adding up, so that any step can be
+            // reached in the end.
             if has_input && lines == 1 {
                 counted = 0;
                 fetches_before = fetches_now;
@@ -281,14 +290,14 @@ impl Run<'_> {
                 let _entry = self.supervisor.record_fault(description);
                 let exits = self.supervisor.status().exits;
                 let outage = async {
-                    // Only now may the program notice, or its first retry could still find the
-                    // dependency.
+                    // Reset the connection only after the proxy has stopped listening. Otherwise
+                    // the program's first retry could still reach the dependency.
                     step.reset();
                     self.release_during_fault(round);
                     sleep(BRIEF_OUTAGE).await;
                     if round.action == LongOutage {
-                        // A program that exits has shown how it handles the outage, so that can
-                        // end.
+                        // A program that exits has shown how it handles the outage, so the outage
+                        // can end early.
                         let has_exited =
                             || self.supervisor.status().exits > exits || self.has_finished();
                         wait_until(LONG_HOLD - BRIEF_OUTAGE, has_exited).await;
@@ -335,13 +344,13 @@ impl Run<'_> {
         step_timeout: Duration,
         awaits_commit: bool,
     ) -> anyhow::Result<bool> {
-        let mut has_caught_up = self.wait_for_input(false).await?;
+        let mut has_caught_up = self.wait_for_input(InputProgress::Fetched).await?;
         if has_caught_up {
             wait_until(step_timeout, || {
                 self.forwarded_steps() > steps_before || self.has_finished()
             })
             .await;
-            has_caught_up = !awaits_commit || self.wait_for_input(true).await?;
+            has_caught_up = !awaits_commit || self.wait_for_input(InputProgress::Committed).await?;
         }
 
         self.wait_until_quiet().await;
@@ -350,7 +359,8 @@ impl Run<'_> {
 
     /// Waits until the program has fetched, or committed, all released lines. The time that it
     /// needs to start does not count.
-    async fn wait_for_input(&self, needs_commit: bool) -> anyhow::Result<bool> {
+    async fn wait_for_input(&self, awaited: InputProgress) -> anyhow::Result<bool> {
+        let needs_commit = awaited == InputProgress::Committed;
         let Some(feed) = self.input.feed() else { return Ok(true) };
         let lines = i64::try_from(feed.released_lines())?;
         let started_at = Instant::now();
@@ -370,7 +380,8 @@ impl Run<'_> {
         Ok(false)
     }
 
-    /// A program that polls its database is never quiet, so this wait is short.
+    /// Waits until no proxy has seen a step for a while. The timeout is short, because a program
+    /// that polls its database is never quiet.
     async fn wait_until_quiet(&self) {
         let is_quiet = |proxy: &Proxy| proxy.traffic().is_quiet_for(QUIET_TIME);
         wait_until(self.step_timeout(), || self.proxies.iter().all(is_quiet)).await;

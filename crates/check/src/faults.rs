@@ -107,8 +107,9 @@ impl Program for Run<'_> {
 impl Run<'_> {
     /// Feeds the program slowly until `work` is done, and then releases the rest of the input.
     pub(super) async fn with_metered_input<T>(&self, work: impl Future<Output = T>) -> T {
-        // The faults at the dependencies feed single lines to an idle program, and records may
-        // expire only when it has committed all of them.
+        // Two kinds of fault release their input themselves: those at the dependencies feed single
+        // lines to an idle program, and `records-expire` needs a program that has committed all
+        // that it was fed.
         let is_metered =
             !matches!(self.plan.kind, RunKind::Fault(Fault::Dependency(_) | Fault::RecordsExpire));
         let metering = async {
@@ -210,8 +211,8 @@ impl Run<'_> {
                     Fault::Dependency(fault) => self.disturb_steps(fault, run).await?,
                     _ => self.stop_repeatedly(fault, &mut run.stops).await?,
                 };
-                // The first round of a run has had the whole input, so continuing with it would not
-                // help.
+                // If the first round of this run was missed, it has already had the whole input, so
+                // repeating it in a new run would not help.
                 run.next_round = missed_round.filter(|round| *round > self.plan.first_round);
                 missed_round != Some(self.plan.first_round)
             }
@@ -283,8 +284,8 @@ impl Run<'_> {
                 if scenario == Scenario::Rebalance => return Err(error),
         };
 
-        // A program that exits in a rebalance has felt it, even though the other member is then
-        // left without partitions.
+        // If the program has exited during the rebalance, the fault has clearly reached it. So the
+        // scenario counts as tested, even though the extra member then gets no partitions.
         let has_exited = scenario == Scenario::Rebalance && self.supervisor.status().exits > exits;
         Ok(if has_exited { None } else { played.not_tested })
     }
@@ -309,7 +310,8 @@ impl Run<'_> {
             };
             let held = [hold(ApiKey::Heartbeat)?, hold(ApiKey::ConsumerGroupHeartbeat)?];
             if self.wait_for_trigger(self.plan.request_timeout, || held.iter().any(is_hit)).await {
-                timeout(HEARTBEAT_DELAY, self.wait_for_moment(0.5)).await.ok();
+                let share_of_burst = 0.5;
+                timeout(HEARTBEAT_DELAY, self.wait_for_moment(share_of_burst)).await.ok();
             }
 
             drop(held);
@@ -338,8 +340,9 @@ impl Run<'_> {
             }
 
             if round > self.plan.first_round {
-                // The program may have stopped at the previous refusal. First it gets the chance to
-                // commit what it has not written.
+                // The program may have stopped working at the previous refusal, so restart it.
+                // Before that, give it the chance to make the mistake of committing records that it
+                // has not written.
                 self.stop_after_commit().await?;
                 self.restart().await;
             }
@@ -441,8 +444,8 @@ impl Run<'_> {
         self.release_burst(BURST_SHARE);
         sleep(self.plan.profile.result_pause).await;
         self.stop_after_commit().await?;
-        // A program without a feed may have no work left. Any other one has shown its topics only
-        // when it is at work again.
+        // A program without a feed may have no work left, so it need not begin to work again. Any
+        // other program must, because only then do we know all topics that it reads.
         is_played &= self.restart().await || self.input.feed().is_none();
 
         let mut topics: BTreeSet<_> =
@@ -554,7 +557,8 @@ impl Run<'_> {
                 self.advance_to_tail().await?;
             }
 
-            // Each round takes another part of the time that the program needs for a burst.
+            // Spread the stops over the time that the program needs for a burst: the rounds take
+            // turns among its quarters, and choose a random moment within theirs.
             let moment =
                 ((number % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
             let delays_writes = (number % 2 == 1 || is_tail_round) && !topics.is_empty();
@@ -574,8 +578,8 @@ impl Run<'_> {
             self.release(DOWNTIME_SHARE);
             self.restart().await;
             if self.input.feed().is_some() && number + 1 < rounds {
-                // Otherwise every round would hit the first request after a start, with the same
-                // redelivered records.
+                // Let the program work for a moment. Otherwise every round would hit the first
+                // request after a start, with the same redelivered records.
                 sleep(STEP_TIME).await;
             }
         }
@@ -616,6 +620,9 @@ impl Run<'_> {
 
         let drop_request = InterceptAction::lose_request;
         let drop_response = InterceptAction::lose_response;
+
+        // The writes to one output topic. A fault with two variants passes `number / 2`, so that
+        // each topic gets both.
         let writes = |turn: usize| {
             Intercept::on(ApiKey::Produce)
                 .topic(self.tail_topic(number, rounds).unwrap_or(topics[turn % topics.len()]))
@@ -649,8 +656,8 @@ impl Run<'_> {
                 let retriable = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
                 self.hold(writes(number / 2), retriable).await
             }
-            // A random moment seldom falls into the milliseconds before a write arrives, so a loss
-            // there would hardly ever repeat.
+            // A random moment seldom falls into the few milliseconds before a write arrives, so a
+            // loss there would be hard to reproduce. These rounds aim at that moment.
             Fault::Crash(AfterFetch) if (self.random_rounds()..rounds).contains(&number) => {
                 self.hold(writes(number), drop_request()).await
             }
@@ -664,6 +671,8 @@ impl Run<'_> {
 
         if round.fault == Fault::Deploy {
             self.supervisor.begin_downtime("the program gets SIGTERM");
+            // If an intercept makes the writes fail, keep it for `RETRY_TIME` after SIGTERM.
+            // Without one, this wait ends at once.
             let healing = async {
                 wait_until(RETRY_TIME, || held.is_none()).await;
                 drop(held);
@@ -673,9 +682,11 @@ impl Run<'_> {
         }
 
         if round.delays_writes && round.fault == Fault::Crash(CrashPoint::BeforeWrite) {
-            // A program that does not wait for its write needs a moment to respond, or to mark its
-            // record as sent. One that waits with a timeout needs longer. If it commits offsets,
-            // `crash-after-commit` has tried that already.
+            // Delay the kill, so that the program can wrongly go on without its write. If it does
+            // not wait for the write at all, it needs only a moment to answer a request or to mark
+            // its record as sent. If it waits with a timeout, it needs the long hold, which each
+            // topic gets once. For a program that commits offsets, `crash-after-commit` has tried
+            // that already.
             let is_long =
                 !self.plan.profile.usage.commits && round.number / 2 < self.output_topics().len();
             wait_until(if is_long { LONG_HOLD } else { STEP_TIME }, || self.is_done()).await;
@@ -722,7 +733,9 @@ impl Run<'_> {
         &self,
         period: &mut Option<Duration>,
     ) -> anyhow::Result<Option<Trigger>> {
-        // Before the tail, the program has just committed, and gets no input for another commit.
+        // Wait for a commit, from which the time of the next one is estimated. At the tail, the
+        // program has just committed and gets no input for another commit, so there is none to wait
+        // for.
         if !self.is_at_tail() {
             self.wait_for_commit(self.plan.request_timeout).await;
         }
@@ -761,8 +774,8 @@ impl Run<'_> {
             None => BURST_SHARE,
         };
 
-        // The square favours early moments, because the measured time of a quick program is mostly
-        // waiting.
+        // Squaring `share` favours early moments. For a quick program, most of the measured work
+        // time is waiting, so a late moment would find it idle.
         sleep(self.plan.profile.work_time.mul_f64(burst * share * share)).await;
         has_work.then_some(Trigger { held: None })
     }

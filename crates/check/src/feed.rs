@@ -31,7 +31,8 @@ pub(super) enum Extent {
 #[derive(Debug)]
 pub(super) struct Feed {
     partitions: Vec<Arc<PartitionFeed>>,
-    /// The number of released lines. It has a fraction, so that a slow pace adds up.
+    /// The number of released lines. It is fractional, so that a pace of less than one line per
+    /// step still adds up.
     released: parking_lot::Mutex<f64>,
     tasks: Mutex<JoinSet<Result<(), ClusterError>>>,
 }
@@ -42,9 +43,11 @@ pub(super) struct PartitionFeed {
     /// The topic and the partition.
     pub(super) name: (String, i32),
     records: Vec<FeedRecord>,
-    /// The line of each record, and the offsets of those that have been written.
+    /// The input line of each record.
     lines: Vec<LineIndex>,
+    /// The offsets of the records that have been written.
     offsets: parking_lot::Mutex<Vec<i64>>,
+    /// The records whose position is below this one may be written.
     released: watch::Sender<usize>,
     written: AtomicUsize,
     end_offset: AtomicI64,
@@ -154,8 +157,8 @@ impl Feed {
         }
     }
 
-    /// Releases so many further lines, but none from the position `end` on. Returns whether there
-    /// was any.
+    /// Releases up to `lines` further lines, but none at or after the position `end`. Returns
+    /// whether any line was released.
     pub(super) fn release_lines(&self, lines: usize, end: usize) -> bool {
         let before = self.released_lines();
         while self.released_lines() - before < lines && self.released() < end as f64 {

@@ -164,10 +164,11 @@ impl ChildProcess {
         Some(status)
     }
 
-    /// Sends SIGTERM, and kills the processes after `grace`. Returns false if that was needed.
+    /// Sends SIGTERM, and kills the processes after `grace`. Returns whether they have ended in
+    /// time, without the kill.
     ///
     /// In `service 2>&1 | tee log`, the output closes while the service is still shutting down. So
-    /// it also waits while `is_alive`.
+    /// the wait also goes on as long as `is_alive` returns true.
     pub(super) async fn terminate(mut self, grace: Duration, is_alive: impl Fn() -> bool) -> bool {
         terminate_process_group(&mut self.child);
         wait_until(grace, || self.has_ended() && !is_alive()).await;

@@ -33,7 +33,8 @@ const MAX_CONNECTIONS: u16 = 1_024;
 const BIND_ATTEMPTS: u32 = 100;
 const BIND_INTERVAL: Duration = Duration::from_millis(20);
 const FAILURE_INTERVAL: Duration = Duration::from_millis(200);
-/// It closes the connection, so that the proxy need not find the end of the request.
+/// The response of a failing HTTP API. It closes the connection, so that the proxy need not find
+/// the end of the request.
 const ERROR_RESPONSE: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 /// How long a client may take to close its connection after that response.
@@ -157,7 +158,8 @@ async fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let mut attempts = 1;
     loop {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        // On Windows, this option would let the proxy take a port on which another program listens.
+        // SO_REUSEADDR allows a port in TIME_WAIT. It stays off on Windows, where it would let the
+        // proxy take a port on which another program listens.
         socket.set_reuseaddr(cfg!(unix))?;
         match socket.bind(address) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempts < BIND_ATTEMPTS => {
@@ -259,8 +261,8 @@ impl ProxySocket {
         Self { stream, has_ended_in_order: false }
     }
 
-    /// Reads the rest of the request too. Closing a socket with unread bytes resets it, and the
-    /// client could then lose the response.
+    /// Sends the error response, and then discards the rest of the request. Closing a socket with
+    /// unread bytes would reset it, and the client could then lose the response.
     async fn answer_error(&mut self) -> io::Result<()> {
         self.stream.write_all(ERROR_RESPONSE).await?;
         self.stream.shutdown().await?;
@@ -271,7 +273,8 @@ impl ProxySocket {
 impl Drop for ProxySocket {
     fn drop(&mut self) {
         if !self.has_ended_in_order {
-            // Without it, the connection still ends, only not with a reset.
+            // A linger time of zero makes the close send a reset. If setting it fails, the
+            // connection still ends, only in the normal way.
             let _ = self.stream.set_zero_linger();
         }
     }
@@ -336,6 +339,7 @@ impl ProxyConnection<'_> {
             if protocol == WireProtocol::Http1 && self.proxy.answers_errors.load(Ordering::Relaxed)
             {
                 set_gate(&self.gate, Gate::AnswersError);
+                // `connect` sees the gate, cancels the forwarding and sends the error response.
                 return std::future::pending().await;
             }
 

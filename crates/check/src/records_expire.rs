@@ -68,8 +68,9 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Leaves out the partitions that the program has not committed to their end, and those that
-    /// get no more input.
+    /// Appends filler records to the input partitions, deletes everything up to their end, and
+    /// returns the new log starts. Leaves out the partitions that the program has not committed to
+    /// their end, and those that get no more input.
     async fn add_and_delete_fillers(&self, feed: &Feed) -> anyhow::Result<Vec<InputPlace>> {
         let groups = self.groups().await?;
         let offsets = current_offsets(&groups);
@@ -102,6 +103,7 @@ impl Run<'_> {
             .all()
             .context("cannot delete records of the input")?;
 
+        // The deletion has no duration, so its entry in the journal ends at once.
         drop(
             self.supervisor.record_fault("retention deletes records beyond the committed offsets"),
         );

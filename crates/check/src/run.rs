@@ -314,7 +314,8 @@ impl Run<'_> {
         let groups = self.groups().await?;
         has_group |= groups.iter().any(|group| !group.members.is_empty());
 
-        // A commit at the start or at the shutdown is none that a fault could wait for.
+        // Take the counts before the shutdown, and compare the commits with those at the start. A
+        // fault cannot wait for a commit that the program makes only when it starts or stops.
         let ClientTraffic {
             requests,
             awaits_acknowledgements,
@@ -365,8 +366,9 @@ impl Run<'_> {
         run.facts.fault = Some(fault);
         run.fault_time = started_at.elapsed();
 
-        // The last lines may cause no write at all. That leaves a doubt only if the comparison
-        // cannot see a loss in the earlier rounds.
+        // The last lines may cause no write at all, so a round at the tail can go unplayed. That
+        // matters only if later records can hide a loss from the earlier rounds. Otherwise the
+        // fault counts as played.
         if self.is_in_tail_round.load(Ordering::Relaxed)
             && let (Some(reference), Some(feed)) = (&self.criteria.reference, self.input.feed())
             && !reference.can_hide_early_loss(feed.total())
@@ -396,6 +398,8 @@ impl Run<'_> {
             driver.stop();
         }
 
+        // If the brokers have already proven a loss, the run fails anyway, so do not wait the whole
+        // timeout for its result.
         let has_proven_loss = self
             .report()
             .await?
@@ -438,8 +442,8 @@ impl Run<'_> {
             }
         }
 
-        // A library goes on fetching for a program that hangs. If the rest of the input has no
-        // output, only the commits show that hang.
+        // A client library goes on fetching in the background while its program hangs. If the rest
+        // of the input produces no output, only the missing commits show that hang.
         let has_stopped_committing = ending == Ending::TimedOut
             && self.plan.profile.commits_reach_end
             && self.sample_input(&self.groups().await?).commits != Commits::AtEnd;
@@ -685,6 +689,8 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Fails if a broker has refused a request of the program because of its version.
+    ///
     /// Suppose that an old library commits with a request that Kafka 4 has removed. Here it would
     /// never commit, and so it would pass all faults that catch a wrong commit, although it does
     /// commit on its own cluster.
@@ -882,7 +888,8 @@ pub(super) fn current_offsets(groups: &[GroupStatus]) -> Vec<&GroupOffset> {
     committing.flat_map(|group| &group.offsets).collect()
 }
 
-/// The offset up to which all groups that read a partition have committed it.
+/// The offset up to which all groups that read a partition have committed it. `None` if one of them
+/// has no offset there.
 pub(super) fn committed_offset(
     offsets: &[&GroupOffset],
     (topic, partition): &(String, i32),

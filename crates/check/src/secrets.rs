@@ -17,8 +17,8 @@ use crate::service::ServiceOptions;
 const HIDDEN: &str = "[hidden]";
 /// A shorter password is hidden only in its place, because it would occur in a report by chance.
 const MIN_SECRET_CHARS: usize = 4;
-/// The same for the passwords of throw-away databases. Hiding each `postgres` would only reveal
-/// that this is the password.
+/// The usual passwords of throw-away databases, which are also hidden only in their place. Hiding
+/// each `postgres` in a report would only reveal that this is the password.
 const COMMON_WORDS: [&str; 12] = [
     "admin", "example", "false", "guest", "mysql", "password", "postgres", "redis", "root",
     "secret", "test", "true",
@@ -29,6 +29,7 @@ const SECRET_NAME: &str = concat!(
     r"(?i:pass(?:word|wd|phrase)|(?:\b|_)pass|_pwd?|\bpwd|secret|token|credentials?|_auth|",
     r"user.?info|(?:api|access|secret|private).?key)",
 );
+/// A value in double quotes, in single quotes, or without quotes.
 const VALUE: &str = r#"(?:\\?"([^"\\]+)|'([^']+)|([^\s'"\\&;]+))"#;
 /// The other arguments of a command, before the one that matters.
 const ARGUMENTS: &str = r"\s(?:[^|;&]*?\s)?";
@@ -77,6 +78,8 @@ impl Secrets {
             if is_script { scripts.push(value) } else { arguments.push(value) }
         }
 
+        // Each argument of the program is one word, except for the script after `-c`, which is
+        // already covered by `scripts`.
         if !check.args.is_shell_command {
             let words = &check.args.command;
             arguments.extend(
@@ -106,8 +109,8 @@ impl Secrets {
                 && !is_reference(value)
         });
 
-        // The same goes for a password that is also the user, as in
-        // `postgres://billing:billing@db`.
+        // A password that is also the user name, as in `postgres://billing:billing@db`, is hidden
+        // only in its place too, like the common words.
         let texts = || arguments.iter().chain(scripts);
         values.retain(|value| !texts().any(|text| text.contains(&format!("://{value}:{value}@"))));
 

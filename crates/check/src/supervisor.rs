@@ -141,8 +141,9 @@ impl<'a> Supervisor<'a> {
                 }
                 Phase::Starting { at, activity } => {
                     let traffic = self.cluster.traffic();
-                    // A new group reads from the end by default. So the first input must wait until
-                    // it has a position in each partition.
+                    // A new group reads from the end by default, and would skip input that arrives
+                    // too early. So at its first start, the program counts as working only when it
+                    // has a position in each partition.
                     let has_positions =
                         startup_time.is_some() || input.unread_partitions(&traffic).is_empty();
                     if has_positions && input.activity(&traffic) > activity {
@@ -213,8 +214,8 @@ impl<'a> Supervisor<'a> {
                     has_ended_in_time = engine.stop(&name, self.grace()).await;
                     wait_until(LAST_OUTPUT_TIMEOUT, || child.has_ended()).await;
                 }
-                // The client ends first, so that it cannot start a container that does not exist
-                // yet.
+                // Kill the engine's client first. If the container does not exist yet, the client
+                // could otherwise still start it after the removal.
                 drop(child);
                 engine.remove(&name).await;
                 has_ended_in_time

@@ -47,8 +47,8 @@ struct FaultTexts {
 }
 
 impl Fault {
-    /// `interop/check/run.py quick` shows what each fault finds in the collection, and how long it
-    /// takes.
+    /// The faults of `--quick`. `interop/check/run.py quick` shows which mistakes each fault finds
+    /// in our collection of test programs, and how long it takes.
     const QUICK: [Self; 11] = [
         Self::Dependency(DependencyFault::Outage),
         Self::BrokenDependency,
@@ -64,8 +64,9 @@ impl Fault {
     ];
 
     /// All faults in the order of a check. Those of `--quick` come first, and among them those that
-    /// find the most mistakes in the least time, so that `--fail-fast` ends early. A swallowed
-    /// error is the most common mistake of a program that has a dependency.
+    /// find the most mistakes in the least time, so that `--fail-fast` ends early. The failures of
+    /// a dependency lead, because swallowing their errors is the most common mistake of a program
+    /// that has one.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         use CrashPoint::*;
 
@@ -103,9 +104,9 @@ impl Fault {
 
     /// Whether a program may answer this fault by stopping its work until it is restarted.
     ///
-    /// An error of authorization needs an operator, so a program may give up. A dependency comes
-    /// back by itself, and nothing in production would restart a process that stays alive without
-    /// using it again.
+    /// `refused-writes` looks like an authorization error, which needs an operator, so the program
+    /// may give up. A dependency, in contrast, comes back by itself, and nothing in production
+    /// would restart a process that stays alive but never uses it again.
     pub(crate) fn allows_stopping(self) -> bool {
         self == Self::RefusedWrites
     }

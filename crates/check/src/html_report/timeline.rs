@@ -37,6 +37,8 @@ impl TimeAxis {
         format!(r#"style="left:{left:.2}%;width:{:.2}%""#, right - left)
     }
 
+    /// The distance between two ticks: the first of 100, 200, 500, 1,000, ... ms that needs no more
+    /// than [`MAX_TICKS`].
     fn tick_ms(&self) -> u64 {
         let steps = (2..18).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)));
         steps.into_iter().find(|step| self.end_ms / step < MAX_TICKS).unwrap_or(self.end_ms)
@@ -123,7 +125,7 @@ fn write_leaders(f: &mut Formatter<'_>, axis: &TimeAxis, changes: &[LeaderChange
     let mut rows: Vec<_> =
         partitions.into_iter().map(|((topic, id), row)| (format!("{topic}-{id}"), row)).collect();
     if rows.len() > MAX_ROWS {
-        // Keep those whose leader has changed.
+        // Not all rows fit, so put the partitions whose leader has changed first.
         rows.sort_by_key(|(_, changes)| changes.len() == 1);
     }
 
@@ -188,8 +190,8 @@ fn write_rates(f: &mut Formatter<'_>, axis: &TimeAxis, report: &Report) -> fmt::
     })
 }
 
-/// Returns twice the median of the steps with records. A burst can be a hundred times the usual
-/// rate, which must stay visible.
+/// Returns the top of the scale: twice the median of the steps with records. The peak would not do,
+/// because a burst can be a hundred times the usual rate, which would then be invisible.
 fn scale_top(steps: &[u64]) -> u64 {
     let mut busy: Vec<u64> = steps.iter().copied().filter(|records| *records > 0).collect();
     busy.sort_unstable();

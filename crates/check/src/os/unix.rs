@@ -45,12 +45,14 @@ pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     std::fs::set_permissions(path, Permissions::from_mode(mode))
 }
 
-/// Cleans up if this process ends without a drop of the guard: after `kill -9`, SIGQUIT or an
-/// abort.
+/// Cleans up if this process ends without dropping the guard: after `kill -9`, SIGQUIT or an abort.
+///
+/// The guard is a shell that blocks in `read _` on a pipe from this process. When this process
+/// dies, the pipe closes and the rest of the script runs. Dropping the guard kills the shell before
+/// that.
 #[derive(Debug)]
 pub(crate) struct ExitGuard {
-    /// Waits for the end of its input, which only this process holds. `None` on a system without a
-    /// shell.
+    /// `None` on a system without a shell.
     shell: Option<Child>,
 }
 
@@ -92,7 +94,7 @@ impl ExitGuard {
     }
 
     fn spawn(mut shell: Command) -> Self {
-        // A signal for the group of this process must not reach it.
+        // The shell gets its own process group, so that a signal for our group does not end it too.
         shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
         Self { shell: shell.spawn().ok() }
     }

@@ -69,7 +69,8 @@ pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec
     best
 }
 
-/// Returns the sets of fields that may identify an item with these parts. The key comes first.
+/// Returns the sets of fields that may identify an item with these parts: each single field, the
+/// key first, and then all fields but one.
 fn possible_identities(parts: &Parts) -> Vec<Vec<&String>> {
     let mut paths: Vec<&String> = parts.keys().collect();
     paths.sort_by_key(|path| *path != KEY_FIELD);

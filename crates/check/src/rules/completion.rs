@@ -12,8 +12,8 @@ use super::plan::Profile;
 
 /// The shortest time for which an unchanged result counts as final.
 const MIN_QUIET: Duration = Duration::from_secs(5);
-/// A restart makes a sound program read its uncommitted records again once. Twice, without any
-/// progress in between, is a loop.
+/// After a restart, a correct program reads its uncommitted records again once. If it rereads them
+/// twice without any progress in between, it is in a loop.
 const LIVELOCK_REREADS: u64 = 2;
 /// A result that keeps changing without progress ends its run after this many timeouts.
 const UNSETTLED_TIMEOUTS: u32 = 3;
@@ -120,9 +120,12 @@ pub(crate) struct Completion {
     pub(crate) profile: Profile,
     /// The furthest state so far. Reading or writing the same records again does not advance it.
     best: Sample,
+    /// When the program last got further with its input or with the expected result.
     progress_at: Duration,
+    /// The same, but any change of the result counts too.
     active_at: Duration,
     committed_at: Duration,
+    /// When the result last changed.
     changed_at: Duration,
 }
 

@@ -87,13 +87,14 @@ pub(super) fn cover(
 
     let mut coverage = LetterCoverage::Complete;
     for result in &missing.results {
-        // An altered total may name its last input, although it is wrong because an earlier one has
-        // become a dead letter. An altered dead letter still stands for the same input, and only
-        // reports another error.
+        // Do not trust the input that an altered result names. A running total may name its last
+        // input, but be wrong because an earlier input has become a dead letter. The exception is
+        // an altered dead letter, which still stands for the same input and only reports another
+        // error.
         let line = if result.is_altered && !are_letters_missing { None } else { result.line };
 
-        // A letter that is known to hold another input cannot be that of a traced result, whatever
-        // its key is.
+        // If we know the input of this result, a matching key counts only on letters that cannot be
+        // traced. The other letters are matched by their inputs, whatever their keys are.
         let keys = if line.is_some() { &untraced_keys } else { &all_keys };
         let has_letter_with_key = result.key.as_ref().is_some_and(|key| keys.contains(key));
         let has_letter_with_input = line.is_some_and(|line| lines.contains(&line));

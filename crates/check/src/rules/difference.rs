@@ -170,8 +170,8 @@ impl Difference {
         stricter.map(|source| source.missing.total()).sum()
     }
 
-    /// Records that are only grouped differently do not count, because waiting for them would be in
-    /// vain.
+    /// The number of missing items. Records that are only grouped differently do not count, because
+    /// waiting for them would be in vain.
     pub(crate) fn missing(&self) -> u64 {
         self.sources
             .iter()

@@ -26,7 +26,7 @@ pub(crate) struct InputIds {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct InputLines {
-    /// In place of a partition, each has the number of its file.
+    /// The lines of all fed files. Their `partition` is the number of their file.
     records: Vec<OutputRecord>,
     unique_fields: Vec<Arc<InputIds>>,
     /// The lines with each value. See [`comparable_value`].
@@ -205,17 +205,19 @@ impl InputLines {
 
     /// Learns from the expected results of one output how they refer to the input.
     ///
-    /// A story about the wrong record is worse than none, and small numbers match by chance: the
-    /// count 17 in a table of totals is not the order 17. So a link must hold for every result, and
-    /// must have more in its favour: the ids are long, or the field has the same name in the input
-    /// and in the result. Only if there is no such link, it is enough that most lines have a result
-    /// of their own.
+    /// A link says which part of a result has the id of its input. A false link would make the
+    /// report tell the story of the wrong record, and small numbers match by chance: the count 17
+    /// in a table of totals is not the order 17. So a link must hold for every result. It is strong
+    /// if the ids are also long, or if the field has the same name in the input and in the result.
+    /// It is weak if merely each result has an input of its own, and these are at least half of the
+    /// lines. Weak links are used only if there is no strong one.
     pub(crate) fn tracer(&self, expected: &Items) -> Tracer {
         let results: Vec<_> = expected.iter().map(|(item, _)| item.parts()).collect();
 
         let mut strong = Vec::new();
         let mut weak = Vec::new();
         for ids in &self.unique_fields {
+            // Try each part of a result. For long ids also try `None`, which means anywhere in it.
             let paths = results.first().into_iter().flat_map(BTreeMap::keys).cloned().map(Some);
             for path in paths.chain(ids.are_long.then_some(None)) {
                 let lines = results.iter().map(|parts| ids.line_of(parts, path.as_deref()));
@@ -252,10 +254,12 @@ impl InputIds {
         Ok(Self { field: field.to_owned(), lines, lengths, are_long })
     }
 
-    /// Returns the ids in a record, each as often as one field has it.
+    /// Returns the ids in a record. Each is repeated as often as it occurs in the field that has
+    /// most copies of it.
     ///
-    /// A bundle may repeat its first id in its key. That is no duplicate, and it would be another
-    /// id after a restart has shifted the bundles.
+    /// Copies in different fields do not add up, because a bundle may repeat its first id in its
+    /// key. That is no duplicate, and after a restart has shifted the bundles, another id would be
+    /// repeated.
     pub(crate) fn in_record(&self, record: &OutputRecord) -> Vec<&str> {
         let mut copies = BTreeMap::<&str, usize>::new();
         for mut found in self.by_field(record).into_values() {

@@ -111,6 +111,9 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
+    /// The tail has a quarter as many lines as the smallest output that may be overwritten has
+    /// rows: 10 lines for 40 rows.
+    ///
     /// `output` is all that the program has written in a run without faults, whether it is compared
     /// or not.
     pub(crate) fn new(output: &RunResult, input_lines: usize) -> Self {
@@ -275,7 +278,8 @@ impl Profile {
             Fault::Crash(CrashPoint::BeforeCommit) => (3, 4, 1),
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
             Fault::Dependency(fault) => {
-                let rounds = self.steps.rounds(fault, false).len() as u32;
+                let has_tail = false;
+                let rounds = self.steps.rounds(fault, has_tail).len() as u32;
                 let outages = if fault == DependencyFault::Outage {
                     self.steps.steps.len() as u64
                 } else {

@@ -168,7 +168,8 @@ impl Reference {
     /// its last tenth.
     ///
     /// # Errors
-    /// An output of which the check has left a part out misses nothing in that result.
+    /// The control run is not missing anything in an output for which the check itself has chosen a
+    /// weaker form. That form could then not notice a loss either.
     pub(crate) fn test_with(&self, control: &RunResult) -> Result<(), Judgement> {
         let mut outputs = self.outputs.iter().filter(|output| output.needs_control);
         let misses_nothing =
@@ -377,7 +378,8 @@ impl ExpectedOutput {
             });
         }
 
-        // One dead letter can alter many running totals.
+        // One dead letter can alter many running totals. So the number of missing results tells the
+        // number of affected inputs only if no result is altered.
         let is_one_for_each_input =
             self.items.total() == input.total() as u64 && difference.unexpected.is_empty();
         MissingResults { results, is_one_for_each_input }
@@ -513,13 +515,12 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
         candidates.extend(modes.into_iter().map(|mode| Form { mode, ..base.clone() }));
     }
 
+    // The last resort is to compare only the keys. That is tried only if no value is a JSON object,
+    // and each key occurs once.
     let keys = Form { mode: Keys, ..whole };
     let is_undecodable = all().all(|record| record.fields.is_empty());
-    if chosen.is_none()
-        && has_keys
-        && is_undecodable
-        && runs.iter().all(|run| keys.items(run).distinct() == run.len())
-    {
+    let has_unique_keys = || runs.iter().all(|run| keys.items(run).distinct() == run.len());
+    if chosen.is_none() && has_keys && is_undecodable && has_unique_keys() {
         candidates.push(keys);
     }
 
@@ -667,8 +668,11 @@ impl Form {
     }
 
     fn item(&self, record: &OutputRecord) -> Item {
+        // A key is left out if the user ignores keys, or if this topic's keys are generated and
+        // this one looks generated too.
         let is_compared = |key: &String| {
-            self.compares_keys() || !(self.ignores(KEY_FIELD) || looks_generated(key, true))
+            let is_string = true;
+            self.compares_keys() || !(self.ignores(KEY_FIELD) || looks_generated(key, is_string))
         };
         let mut item = Item { key: record.key.clone().filter(is_compared), ..Item::default() };
 

@@ -132,8 +132,9 @@ impl SeenProtocols {
         }
     }
 
-    /// A single request that other steps follow is the upgrade of a connection, for example to a
-    /// WebSocket. A fault would wait in vain for another one.
+    /// The protocol of the dependency. A single HTTP/1 request with other steps after it does not
+    /// count as HTTP/1: it is the upgrade of a connection, for example to a WebSocket, and a fault
+    /// would wait in vain for another request.
     pub(crate) fn protocol(self) -> WireProtocol {
         let is_http1 = self.http1_steps > 1 || (self.http1_steps == 1 && self.other_steps == 0);
         if is_http1 { WireProtocol::Http1 } else { self.opaque.unwrap_or_default() }
@@ -218,7 +219,8 @@ impl StepProfile {
     pub(crate) fn rounds(&self, fault: DependencyFault, has_tail: bool) -> Vec<StepRound> {
         use StepAction::*;
 
-        // The crashes at Kafka's requests already kill the program under load.
+        // The crash has no rounds with a burst, because the crashes at Kafka's requests already
+        // kill the program under load.
         let (at_each_step, at_last_step, in_burst): (&[_], &[_], &[_]) = match fault {
             DependencyFault::Crash => (&[KillBefore, KillAfter], &[], &[]),
             DependencyFault::LostResponse => (&[LoseResponse], &[], &[LoseResponse]),

@@ -86,8 +86,8 @@ impl RunHistory {
         let first = delivered_at.first().copied();
         let last = delivered_at.last().copied();
 
-        // A commit before the last delivery has not lasted. It may have been a part of a
-        // transaction that was aborted.
+        // Look only at commits after the last delivery. An earlier one evidently had no lasting
+        // effect, for example because its transaction was aborted.
         let commit =
             reads.commits.iter().find(|(at, offset)| *offset > place.offset && Some(*at) >= last);
 
@@ -107,8 +107,9 @@ impl RunHistory {
         events.extend(commit.map(|(at, offset)| (*at, StoryEvent::Committed(*offset))));
 
         for fault in self.faults.iter().filter(|fault| fault.from_ms <= until) {
-            // A downtime lasts until the next process is seen at work, which is a moment after its
-            // first delivery.
+            // Leave out faults that were over before the first delivery. For the end of a process,
+            // take its start: the journal's downtime lasts until the next process is seen at work,
+            // which is a moment after that process's first delivery.
             let over_at =
                 if fault.end.is_some() { fault.from_ms } else { fault.to_ms.unwrap_or(u64::MAX) };
             if Some(over_at) >= first {

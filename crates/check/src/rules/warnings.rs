@@ -87,6 +87,7 @@ fn find_late_records(
         let Some(input_key) = input.ordering_key(line) else { continue };
 
         let seen = seen_by_key.entry((input_key, &record.key, record.partition)).or_default();
+        // This is the first result of its input, and a later input has had a result already.
         if seen.insert(line) && seen.last() != Some(&line) {
             late.push(entry(pair));
         }

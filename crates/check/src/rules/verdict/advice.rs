@@ -37,8 +37,8 @@ pub(super) fn likely_cause(
 fn cause_of_alteration(run: &RunFacts, part: &SourceDifference) -> Option<Advice> {
     match direction(&part.altered) {
         _ if !run.held_topics.is_empty() => Some(Advice::StateNotLoaded),
-        // This fault also kills the program once, but a swallowed error lowers a total just as
-        // well.
+        // `dependency-down` also kills the program, but a swallowed error lowers a total just as
+        // well as work that is lost at a restart. We cannot tell which it was.
         Some(Ordering::Less) if run.fault == Some(OUTAGE) => None,
         Some(Ordering::Less) if run.history.process_ends().next().is_some() => {
             Some(Advice::LosesWorkAtRestart)
@@ -83,10 +83,13 @@ fn cause_of_loss(run: &RunFacts, story: Option<&Story>) -> Option<Advice> {
 
     let stops_with_sigterm =
         matches!(fault, Fault::Deploy | Fault::RefusedWrites | Fault::StalledReads);
+    // Whether the last process that received the record ended abruptly, by its own exit or by a
+    // kill.
     let is_cut_off = match story.deliveries.last()? {
         Some(ProcessEnd::Exit) => true,
-        // The kill during an outage of a dependency loses only records that the program has failed
-        // to store, and has committed anyway.
+        // The kill during an outage of a dependency does not count. It loses only records that the
+        // program has failed to store and has committed anyway, so the mistake is in the handling
+        // of that error.
         Some(ProcessEnd::Stop(_)) => !stops_with_sigterm && fault != OUTAGE,
         None => false,
     };

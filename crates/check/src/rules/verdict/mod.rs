@@ -100,7 +100,8 @@ pub(crate) fn judge_findings(
     judgement: &mut Judgement,
 ) {
     if findings.iter().any(|finding| guarantee.is_broken_by(finding) && finding.advice.is_some()) {
-        // The brokers do not know how to skip a fault.
+        // The advice of the brokers replaces ours. Only `ResetsToLatest` stays, because it also
+        // tells the user about `--skip records-expire`, which the brokers do not know.
         judgement.advice.retain(|advice| *advice == Advice::ResetsToLatest);
     }
 
@@ -120,7 +121,8 @@ pub(crate) fn judge_findings(
         judgement.facts.extend(cause.map(Fact::SeenByBrokers));
         let sentences: Vec<_> = guess.into_iter().chain(finding.advice.clone()).collect();
 
-        // Under a failure, advice on a harmless finding would be mistaken for the cure.
+        // Give advice only for findings that are as bad as the verdict. Under a failure, advice on
+        // a harmless finding would be mistaken for the cure.
         if verdict == judgement.verdict && !sentences.is_empty() {
             judgement.advise(Advice::OfBrokers(sentences));
         }
@@ -173,7 +175,9 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         judgement.facts.push(doubt);
     }
 
-    // Dead letters show that the work has failed after all.
+    // If the program kept working while its dependency was broken, `--break` has probably had no
+    // effect. But a pass with missing results means that those became dead letters, so the work did
+    // fail.
     if run.has_worked_while_broken
         && judgement.verdict == CheckVerdict::Passed
         && difference.missing() == 0
@@ -316,7 +320,7 @@ fn judge_difference(
     }
 
     for part in &difference.sources {
-        // Beside ids that are lost, this would only distract.
+        // Report this only if no ids are lost. Beside such a loss, it would only distract.
         if let Some(stricter) = &part.beyond_ids
             && (part.missing.is_empty() || if_missing == Passed)
         {
@@ -444,7 +448,8 @@ fn report_difference(
 
 /// Tells the story of a missing record, and names the cause if the facts point to one.
 fn explain_failure(run: &RunFacts, part: &SourceDifference, judgement: &mut Judgement) {
-    // What a program lacks that has not finished its work says nothing about those records.
+    // If the program has not finished its work, records are missing for that reason alone, and
+    // their stories would explain nothing.
     let has_finished = run.ending != Ending::Livelock && run.last.is_fetched && !run.keeps_exiting;
     if !has_finished {
         return;
