@@ -115,13 +115,13 @@ impl ConsumerConfig {
         self.client.max_response_size.saturating_add(fetched)
     }
 
-    /// fetch.max.bytes. It always allows one batch: otherwise nothing would be read with a limit
-    /// of 0.
+    /// fetch.max.bytes, but at least 1, so that a limit of 0 still lets the consumer fetch one
+    /// batch.
     pub(super) fn broker_limit(&self) -> usize {
         usize::try_from(self.fetch_max_bytes).unwrap_or(0).max(1)
     }
 
-    /// max.partition.fetch.bytes, or Kafka's default. It always allows one batch, too.
+    /// max.partition.fetch.bytes or Kafka's default, but at least 1, like `broker_limit`.
     pub(super) fn partition_limit(&self) -> usize {
         match self.max_partition_fetch_bytes {
             Some(bytes) => usize::try_from(bytes).unwrap_or(0).max(1),

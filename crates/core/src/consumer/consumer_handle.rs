@@ -59,7 +59,8 @@ impl ConsumerHandle {
         starts: BTreeMap<TopicPartition, StartAt>,
         deadline: Instant,
     ) -> PendingOffsets {
-        self.call(starts, true, deadline)
+        let falls_back_to_end = true;
+        self.call(starts, falls_back_to_end, deadline)
     }
 
     /// Looks up the first records with these timestamps or later ones. The result lacks partitions
@@ -71,7 +72,8 @@ impl ConsumerHandle {
     ) -> PendingOffsets {
         let starts =
             times.into_iter().map(|(partition, millis)| (partition, StartAt::Timestamp(millis)));
-        self.call(starts.collect(), false, deadline)
+        let falls_back_to_end = false;
+        self.call(starts.collect(), falls_back_to_end, deadline)
     }
 
     fn call(
@@ -202,8 +204,8 @@ impl ConsumerHandle {
         Poll::Ready(None)
     }
 
-    /// Like [`poll_next`](Self::poll_next), and also returns the ends of partitions. `of` selects
-    /// one that has its own reader or queue.
+    /// Like [`poll_next`](Self::poll_next), but also reports when the end of a partition is
+    /// reached. To poll a partition that has its own reader or queue, pass it as `of`.
     pub fn poll_outcome(
         &self,
         of: Option<&TopicPartition>,

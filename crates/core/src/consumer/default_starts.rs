@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use crate::cluster::TopicPartition;
 use crate::warnings::Warnings;
 
-/// Partitions without a committed offset that have started at the end of their log. Those of one
-/// leader share a warning.
+/// Partitions without a committed offset that have started at the end of their log. Partitions with
+/// the same leader are reported in one warning.
 #[derive(Debug, Default)]
 pub(super) struct DefaultStarts {
     /// The positions of the partitions whose log start offset is not known yet.

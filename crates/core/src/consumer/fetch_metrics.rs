@@ -18,7 +18,8 @@ struct TopicTotals {
 }
 
 impl FetchTotals {
-    /// Adds the part of a partition. `follower` is the broker, unless it is the leader.
+    /// Adds one partition's part of the response. `follower` is the broker that has sent it, or
+    /// None if that was the leader.
     pub(super) fn add(
         &mut self,
         fetched: &FetchedBatches,

@@ -39,8 +39,8 @@ struct SessionPartition {
 
 /// The partitions to fetch from a broker, and the state of the fetch session.
 ///
-/// At most one request is in flight. Kafka's `FetchSessionHandler` compares all partitions for each
-/// request. This one gets only the changes.
+/// At most one request is in flight. Kafka's `FetchSessionHandler` compares all partitions to build
+/// each request, whereas this one is told of each change through `insert` and `remove`.
 #[derive(Debug, Default)]
 pub(super) struct FetchSessionHandler {
     session_id: i32,
@@ -98,8 +98,8 @@ impl FetchSessionHandler {
         self.forgotten.insert((partition.clone(), topic_id));
 
         // The topic's name is needed as long as the session has another partition of it.
-        let first = TopicPartition::new(Arc::clone(&partition.topic), i32::MIN);
-        let next = self.partitions.range(first..).next();
+        let start_of_topic = TopicPartition::new(Arc::clone(&partition.topic), i32::MIN);
+        let next = self.partitions.range(start_of_topic..).next();
         let has_topic = next.is_some_and(|(next, _)| next.topic == partition.topic);
         if !has_topic {
             self.names.remove(&topic_id);
@@ -121,8 +121,8 @@ impl FetchSessionHandler {
         self.partitions.keys()
     }
 
-    /// Adds the session and the partitions to the next request. Returns the newest version that
-    /// supports it.
+    /// Adds the session and the partitions to the next request. Returns the newest version of Fetch
+    /// that the request may use, which is limited if a topic has no id.
     pub(super) fn next_request(
         &mut self,
         partition_max_bytes: i32,
@@ -136,9 +136,9 @@ impl FetchSessionHandler {
             self.epoch = INITIAL_EPOCH;
         }
 
-        // A topic was recreated. Before Fetch version 13, the old and the new topic are identified
-        // only by their name, so asking the broker to forget the old one would also remove the new
-        // one.
+        // A partition that is both forgotten and wanted belongs to a recreated topic. Before Fetch
+        // version 13, topics are identified only by their name, so asking the broker to forget the
+        // old one would also remove the new one. Start a new session instead.
         if self.forgotten.iter().any(|(partition, _)| self.partitions.contains_key(partition)) {
             self.epoch = INITIAL_EPOCH;
         }
@@ -148,14 +148,14 @@ impl FetchSessionHandler {
 
         // A full request has all partitions, and an incremental one only those with a new ticket.
         let forgotten = std::mem::take(&mut self.forgotten);
-        let mut first = 0;
+        let mut first_ticket = 0;
         if self.epoch != INITIAL_EPOCH {
-            first = self.sent_ticket + 1;
+            first_ticket = self.sent_ticket + 1;
             request.forgotten_topics_data = forgotten_topics(forgotten, by_id);
         }
         self.sent_ticket = self.last_ticket;
 
-        for partition in self.order.range(first..).map(|(_, partition)| partition) {
+        for partition in self.order.range(first_ticket..).map(|(_, partition)| partition) {
             let Some(SessionPartition { fetch, .. }) = self.partitions.get(partition) else {
                 bug!("{partition} has a turn in the fetch session, but is not in it");
                 continue;
@@ -202,6 +202,7 @@ impl FetchSessionHandler {
         self.session_id = response.session_id;
         self.epoch = match self.epoch {
             _ if response.session_id == NO_SESSION => INITIAL_EPOCH,
+            // The epoch wraps around to 1, because 0 and -1 have special meanings.
             i32::MAX => 1,
             epoch => epoch + 1,
         };
@@ -231,8 +232,8 @@ impl FetchSessionHandler {
         self.epoch = INITIAL_EPOCH;
     }
 
-    /// The partition of a part of the response, and the requested offset. `None` if the partition
-    /// is no longer needed, or was requested from another offset meanwhile.
+    /// Identifies a partition in a response, and returns it with the offset that was requested.
+    /// Returns `None` if the partition was removed or changed after the request was sent.
     pub(super) fn requested(
         &self,
         topic: &str,

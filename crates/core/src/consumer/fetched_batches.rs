@@ -79,7 +79,7 @@ impl DecodePosition {
         *self.0.lock() = Some((offset, rest.clone()));
     }
 
-    /// Returns the stored records if they are of this batch, and start at `from` or before it.
+    /// Returns the stored records if they belong to `batch`, and start at `from` or before it.
     pub fn get(&self, batch: &AnyRecordBatch, from: i64) -> Option<AnyRecords> {
         let usable = batch.base_offset()..=from;
         if usable.is_empty() {
@@ -93,7 +93,8 @@ impl DecodePosition {
     }
 }
 
-/// The number of records of a batch from one offset to another, as far as its header shows it.
+/// Estimates from its header how many records a batch has in `from..to`. The result can be too high
+/// if compaction has left gaps.
 fn records_between(batch: &AnyRecordBatch, from: i64, to: i64) -> i64 {
     let AnyRecordBatch::Current(current) = batch else { return 1 };
     let offsets = batch.next_offset().min(to).saturating_sub(batch.base_offset().max(from));
@@ -123,8 +124,9 @@ impl FetchedBatches {
         Self { decode_position: DecodePosition::default(), ..self.part(offset, i64::MAX) }
     }
 
-    /// Returns the offset after the last record in a range, as far as the headers of verified
-    /// batches show it. None if it has no record.
+    /// Returns the offset after the last record in `from..to`, as far as the headers of the
+    /// verified batches show it. Returns None if the range has no record, for example only
+    /// transaction markers.
     pub fn records_end(&self, from: i64, to: i64) -> Option<i64> {
         let before =
             &self.batches[..self.batches.partition_point(|batch| batch.base_offset() < to)];
@@ -133,7 +135,8 @@ impl FetchedBatches {
         Some(last.next_offset().min(to))
     }
 
-    /// Notes the response that the batches are slices of. Small ones are copied.
+    /// Notes the response that the batches are slices of. If the batches are small, they are copied
+    /// out of it at once.
     pub(super) fn set_response(&mut self, response: SharedResponse) {
         self.response = Some(response);
         if self.size <= COPIED_SLICE_MAX {
@@ -178,7 +181,7 @@ impl FetchedBatches {
         self.end_epoch
     }
 
-    /// No batches, at a position.
+    /// Creates a value without batches, which only carries a position.
     pub(super) fn empty(
         partition: TopicPartition,
         topic_id: Uuid,
@@ -301,6 +304,8 @@ impl FetchedBatches {
             return self.end();
         }
 
+        // A position has the epoch of the record before it, so look for the batch with
+        // `offset - 1`.
         let batch =
             self.batches.get(self.batches.partition_point(|batch| batch.next_offset() < offset));
         FetchPosition { offset, offset_epoch: batch.map_or(self.end_epoch, leader_epoch_of) }
@@ -351,7 +356,7 @@ impl FetchedBatches {
         }
     }
 
-    /// Estimates the bytes before an offset.
+    /// Estimates the bytes before an offset, assuming that all records have the same size.
     fn size_before(&self, offset: i64) -> usize {
         let share = offset.saturating_sub(self.from) as f64
             / self.next_offset.saturating_sub(self.from) as f64;
@@ -370,8 +375,8 @@ impl FetchedBatches {
     /// The error of the first damaged batch. The batches before it stay, and
     /// [`next_offset`](Self::next_offset) is the offset after them.
     pub(super) fn verify(&mut self, check_crcs: bool) -> Result<(), Error> {
-        // The batches share their memory either with the whole response, or with the other batches
-        // of this partition.
+        // Do the batches share their buffer with aborted records? That buffer is the whole
+        // response, or, if they were already copied, holds only this partition's batches.
         let is_beside_aborted_records = match self.response {
             Some(response) => response.has_aborted_transactions,
             None => !self.aborted.is_empty(),
@@ -550,8 +555,9 @@ pub(super) struct ResponseCompactor {
 }
 
 impl ResponseCompactor {
-    /// Returns whether to search before `next` is queued. If only part of a response were queued, a
-    /// search would mistake it for a sparse one.
+    /// Returns whether to search before `next` is queued. The search runs only before the first
+    /// batches of a new response, because it would mistake a partly queued response for a sparse
+    /// one.
     pub(super) fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
         let Some(response) = next.response else { return false };
         if response.number <= self.newest_number {

@@ -88,7 +88,8 @@ struct NodeFetch {
 struct FetchInFlight {
     token: RequestToken,
     sent_at: Instant,
-    /// Whether this fetch should be replaced by a smaller one if the link slows down.
+    /// Whether this fetch is so large that it should be abandoned and replaced by a smaller one if
+    /// the link slows down.
     is_replaceable: bool,
 }
 
@@ -162,8 +163,8 @@ impl Fetcher {
         self.placed.insert(partition, node);
     }
 
-    /// Resets the position (auto.offset.reset) when a topic was deleted and recreated, because it
-    /// belongs to the old log.
+    /// Resets the position (auto.offset.reset) if the topic was deleted and recreated, because the
+    /// position belongs to the old log.
     fn leave_deleted_log(&self, partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         let Some(known) = turn.state.subscription.get(partition) else { return };
         let topic_id = known.wanted_topic_id(&partition.topic, turn.client.metadata.cluster());
@@ -406,6 +407,8 @@ impl NodeFetch {
             fetch_bytes: Some(fetch_bytes),
             ..ClientRequest::new(request, config.client.request_timeout + config.fetch_max_wait)
         };
+        // Only a fetch that has grown beyond the default size is worth replacing, and only if
+        // fetch.min.bytes leaves room for a smaller one.
         let is_replaceable =
             sizes.response > PARTITION_FETCH_BYTES && min_response <= PARTITION_FETCH_BYTES / 2;
         let token = turn.client.send(lane, request, turn.now).ok();
@@ -561,8 +564,8 @@ fn handle_partition_error(
         ErrorCode::OFFSET_OUT_OF_RANGE => {
             turn.state.subscription.await_reset(partition, ResetReason::OutOfRange);
         }
-        // A refresh does not help: the broker lags behind the metadata, or has a problem of its
-        // own.
+        // A metadata refresh would not help: the client's leader epoch is newer than the broker's,
+        // so it is the broker that has to catch up.
         ErrorCode::UNKNOWN_LEADER_EPOCH => {
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             retry_later(partition, turn);
@@ -573,8 +576,8 @@ fn handle_partition_error(
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             retry_later(partition, turn);
         }
-        // The leader may be unable to read its disk for a long time, so the application must learn
-        // of it. But another leader may succeed.
+        // Report the error, because the leader may be unable to read its disk for a long time. Keep
+        // retrying too, because a new leader may have an intact copy.
         ErrorCode::CORRUPT_MESSAGE => {
             turn.state.report(partition, errors::corrupt_message(partition, offset));
             retry_later(partition, turn);

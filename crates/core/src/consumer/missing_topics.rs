@@ -17,7 +17,7 @@ use crate::time::Instant;
 /// is set.
 #[derive(Debug, Default)]
 pub(super) struct MissingTopics {
-    /// When a broker first reported it.
+    /// For each topic, when a broker first reported it as missing.
     since: BTreeMap<Arc<str>, Instant>,
 }
 

@@ -141,7 +141,8 @@ impl ConsumerEngine {
         })
     }
 
-    /// `add_group` adds the managers of a member. They close first, so that no leader can delay the
+    /// Creates the engine. `add_group` adds the managers of a group member. They come before the
+    /// other managers and so close first, which keeps a slow partition leader from delaying the
     /// last commit.
     fn with_group<H>(
         config: &ConsumerConfig,

@@ -24,7 +24,7 @@ use crate::warnings::Activity;
 /// The first version of OffsetForLeaderEpoch for consumers (KIP-320).
 const EPOCH_VERSION_MIN: i16 = 3;
 
-/// The maximum number of partitions that a timeout names.
+/// The maximum number of partitions that the error of a timeout lists.
 const NAMED_MAX: usize = 20;
 
 /// The offset to look up in a partition.
@@ -48,8 +48,8 @@ pub(super) struct FoundOffset {
 }
 
 impl FoundOffset {
-    /// Returns the leader epoch if `offset` is the offset that the leader returned, rather than one
-    /// computed from it.
+    /// Returns the leader epoch that belongs to `offset`. It is known only if `offset` is the one
+    /// that the leader returned, and not one that was computed from it.
     pub(super) fn epoch_of(self, offset: i64) -> Option<i32> {
         self.offset_epoch.filter(|_| self.offset == Some(offset))
     }
@@ -67,7 +67,7 @@ pub(super) enum QueryOutcome {
 #[derive(Debug)]
 pub(super) struct QueriedOffset {
     pub(super) partition: TopicPartition,
-    /// The position that needs the offset.
+    /// The assignment or seek for which the offset was requested.
     pub(super) id: FetchId,
     pub(super) outcome: QueryOutcome,
 }
@@ -177,7 +177,8 @@ impl OffsetQuery {
             }
 
             let request = request_for(&partitions, isolation_level, request_timeout);
-            // The broker has too many requests in flight. This runs again after the next response.
+            // Sending fails if the broker has too many requests in flight. No timer is needed then,
+            // because `poll` runs again after the next response.
             let Ok(token) = client.send(node, request, now) else { continue };
             for PartitionTarget { partition, leader_epoch, .. } in partitions {
                 if let Some(queried) = self.partitions.get_mut(&partition) {
@@ -299,6 +300,7 @@ impl OffsetQuery {
 
         let mut target =
             first.map_or_else(String::new, |partition| Target::leader_of(partition).to_string());
+        // The first partition is already in `target`.
         target.extend(
             self.partitions
                 .keys()

@@ -109,7 +109,8 @@ impl OffsetsManager {
             return;
         }
 
-        // The response to an earlier question must not count for the new one.
+        // Remove these partitions from earlier queries, so that a late response to one of those is
+        // not taken as the answer to the new query.
         for query in &mut self.queries {
             if matches!(query.purpose, Purpose::Position | Purpose::Validation) {
                 query.asked.retain(|partition, _| !unpositioned.contains(partition));
@@ -282,7 +283,9 @@ impl Query {
                 return false;
             }
             Purpose::Call(call) => {
-                // A response from before the call may be outdated.
+                // Fail the call if one of its topics is not authorized. Only metadata that arrived
+                // after the call counts, because an ACL may have been added since the older
+                // response.
                 let metadata = &turn.client.metadata;
                 if metadata.version() <= call.metadata_version {
                     return true;
@@ -392,6 +395,8 @@ fn take_position(
         return bug!("{partition} gets a position, but is not assigned");
     };
 
+    // The position is out of range, and the partition is about to fail. For the error message,
+    // first look up the start of the log, and then its end.
     if let FetchState::AwaitRange { start } = known.state {
         let offset = known.position.offset;
         let found = result.ok().and_then(|response| response.offset);

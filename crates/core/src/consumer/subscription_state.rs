@@ -27,6 +27,8 @@ pub(super) struct FetchId(u64);
 impl FetchId {
     /// Returns a first id that is far from those of other consumers, and from the end of the range.
     pub(super) fn from_seed(seed: u64) -> Self {
+        // The low 32 bits of the seed become bits 31 to 62. So different starts are at least 2^31
+        // apart, and the top bit is clear, so that counting up never overflows.
         Self((seed << 32) >> 1)
     }
 
@@ -87,7 +89,8 @@ pub(super) enum FetchState {
     Fetching,
 }
 
-/// Limits the memory of a consumer whose pattern keeps matching new topics.
+/// The most entries in `former_positions`. It limits the memory of a consumer whose pattern keeps
+/// matching new topics.
 const FORMER_POSITIONS_MAX: usize = 100_000;
 
 /// Why the consumer chooses a position itself.
@@ -106,7 +109,7 @@ impl ResetReason {
     pub(super) fn explain(self, old: i64, new: i64) -> Option<&'static str> {
         match self {
             Self::NothingCommitted => None,
-            // Equal offsets mean different records here.
+            // This warns even if both offsets are equal, because they belong to different logs.
             Self::TopicRecreated => {
                 Some("the topic was deleted and recreated, so auto.offset.reset applies")
             }
@@ -428,8 +431,9 @@ impl SubscriptionState {
         replica.is_some()
     }
 
-    /// Updates the topic id from the metadata. Returns true if it has changed: the topic was
-    /// deleted and recreated, so the position and the leader epochs are not valid for the new log.
+    /// Updates the topic id from the metadata. Returns true if the position must be reset, because
+    /// it belongs to a topic that was deleted and recreated. A partition that is still looking up
+    /// its start needs no reset.
     pub(super) fn update_topic_id(&mut self, partition: &TopicPartition, topic_id: Uuid) -> bool {
         let Some(known) = self.partitions.get_mut(partition) else { return false };
         if topic_id.is_zero() || known.topic_id == topic_id {
@@ -464,7 +468,8 @@ impl SubscriptionState {
 
     /// Finds a new position by auto.offset.reset.
     pub(super) fn await_reset(&mut self, partition: &TopicPartition, reason: ResetReason) {
-        // A partition that has not had a position yet loses none if its topic is recreated.
+        // Keep `NothingCommitted` as the reason. Such a partition has never had a position, so it
+        // loses none even if its topic is recreated.
         if let Some(known) = self.partitions.get_mut(partition)
             && known.reset_reason != Some(ResetReason::NothingCommitted)
         {
@@ -483,9 +488,10 @@ impl SubscriptionState {
         now: Instant,
     ) -> bool {
         let Some(known) = self.partitions.get_mut(partition) else { return false };
-        // Without topic ids, the topic may have been recreated. Its epochs then start again at 0,
-        // so the check is not possible. That still holds for the first epoch that arrives with an
-        // id, after an upgrade of the brokers.
+        // Without a topic id, an older epoch may belong to a recreated topic, whose epochs start
+        // again at 0, so the check is not possible. The same goes for the first epoch that arrives
+        // with an id after an upgrade of the brokers. Setting `accept_older_epoch_at` to now lets
+        // that epoch pass too.
         if known.topic_id.is_zero() {
             known.accept_older_epoch_at = Some(now);
             return false;

@@ -70,7 +70,7 @@ impl FetchBuffer {
         version: u64,
         is_subscribed: impl Fn(&str) -> bool,
     ) -> bool {
-        let mut has_returned = false;
+        let mut is_any_resubscribed = false;
 
         // The filter may be the application's code, so it runs without the lock.
         for partition in self.partitions_with(|_| true) {
@@ -82,7 +82,7 @@ impl FetchBuffer {
                 state.subscription_version = version;
 
                 if is_subscribed {
-                    has_returned |=
+                    is_any_resubscribed |=
                         state.partitions.get(&partition).is_some_and(|known| !known.is_subscribed);
                 } else {
                     state.set_flag(&partition, |buffered| &mut buffered.is_subscribed, false);
@@ -90,7 +90,7 @@ impl FetchBuffer {
             });
         }
 
-        has_returned
+        is_any_resubscribed
     }
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
@@ -173,8 +173,8 @@ impl FetchBuffer {
         self.collect(|partition, buffered| is_wanted(buffered).then(|| partition.clone()))
     }
 
-    /// Takes the partitions that have changed since the last call. None means that the driver must
-    /// drop the partition.
+    /// Takes the partitions that have changed since the last call, each with what the driver should
+    /// fetch. A partition comes with None if the driver must stop fetching it and forget it.
     pub(in crate::consumer) fn take_changes(&self) -> Vec<(TopicPartition, Option<WantedFetch>)> {
         let wanted = |buffered: &BufferedPartition| {
             let BufferedPartition { id, start, owned_topic_id, ownership, health, .. } = *buffered;
@@ -228,7 +228,9 @@ impl BufferState {
         if std::mem::replace(flag(buffered), value) != value {
             buffered.end_lease();
             self.changed.insert(partition.clone());
-            self.wake_reader(partition, true);
+            // The flag may have hidden records that are readable again, so a watcher is woken too.
+            let was_empty = true;
+            self.wake_reader(partition, was_empty);
         }
         true
     }
@@ -248,6 +250,8 @@ impl BufferState {
     fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {
         self.set_ownership(partitions, Ownership::Revoked);
 
+        // Remember the partitions that leave with uncommitted records, because a transaction with
+        // the results of those records must not commit.
         let mut lost = BTreeMap::new();
         for partition in partitions {
             if let Some(mut removed) = self.partitions.remove(partition)

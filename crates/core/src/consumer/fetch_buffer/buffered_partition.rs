@@ -91,7 +91,7 @@ pub(super) struct UnreadRecords {
     /// the lock.
     pub(super) is_verifying: bool,
     pub(super) queue: VecDeque<BufferedItem>,
-    /// The size of `queue`.
+    /// The size of the batches in `queue`.
     pub(super) bytes: usize,
 }
 
@@ -197,11 +197,16 @@ impl BufferedPartition {
     }
 
     /// Continues at a position that the driver has found, after the current batches were read.
-    pub(super) fn move_to(&mut self, position: FetchPosition, topic_id: Uuid, ids: &mut FetchId) {
+    pub(super) fn move_to(
+        &mut self,
+        position: FetchPosition,
+        topic_id: Uuid,
+        last_id: &mut FetchId,
+    ) {
         self.end_lease();
         self.unread.current = None;
         self.offsets.topic_found(topic_id, Some(position));
-        self.offsets.reset(position, ids);
+        self.offsets.reset(position, last_id);
     }
 
     /// Takes back the records that a stream has not returned.
@@ -217,8 +222,10 @@ impl BufferedPartition {
             || !self.unread.queue.is_empty()
     }
 
-    /// Moves the position after the last record that a stream has returned. Each request for a
-    /// record counts as a poll.
+    /// Moves the position after the last record that a stream has returned.
+    ///
+    /// Each request for a record counts as a poll. So if the stream has returned the records 10 to
+    /// 14, then 10 to 13 are handled, and only 14 is still in work.
     fn follow_stream(&mut self, next_offset: i64) {
         let (Some(current), Some(position)) = (&self.unread.current, self.offsets.position())
         else {
@@ -235,8 +242,9 @@ impl BufferedPartition {
         }
         self.offsets.handled();
 
-        // A stream stops on a marker only at the end of a fetch. A program that stores offsets gets
-        // here for each record.
+        // Before the end of a fetch, the stream's offset always follows a record and never a
+        // transaction marker, so the batches need not be searched. That matters because a program
+        // that stores offsets runs this code for each record.
         let is_at_end = next_offset >= current.next_offset;
         let records_end =
             if is_at_end { current.records_end(last, next_offset) } else { Some(next_offset) };
@@ -245,8 +253,9 @@ impl BufferedPartition {
 }
 
 impl UnreadRecords {
-    /// Queues a response, and merges small responses. Otherwise an application that commits after
-    /// each poll would fall further and further behind.
+    /// Queues a response, and merges it with the previous one if both are small. A poll returns
+    /// records of only one queue item, so without merging, an application that commits after each
+    /// poll would fall further and further behind.
     pub(super) fn push(&mut self, node: NodeId, fetched: FetchedBatches, config: &ConsumerConfig) {
         self.bytes += fetched.size;
         match self.queue.back_mut() {

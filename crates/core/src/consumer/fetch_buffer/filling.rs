@@ -9,8 +9,8 @@ use crate::consumer::fetched_batches::SparseResponses;
 use crate::consumer::{FetchId, FetchPosition, FetchedBatches, Handling};
 use crate::error::Error;
 
-/// The next fetch from a broker is sent when less than this fraction of fetch.max.bytes is unread.
-/// This keeps the application busy with little memory.
+/// The next fetch from a broker is sent when less than 1/`READ_AHEAD_SHARE` of fetch.max.bytes is
+/// unread. This keeps the application busy with little memory.
 const READ_AHEAD_SHARE: usize = 4;
 
 impl FetchBuffer {
@@ -101,7 +101,8 @@ impl FetchBuffer {
         });
     }
 
-    /// Moves the position of a partition, when the application has taken the unread records.
+    /// Moves the position of a partition. If it has unread records, the move takes effect only
+    /// after the application has taken them.
     pub(in crate::consumer) fn set_position(
         &self,
         id: FetchId,
@@ -110,8 +111,8 @@ impl FetchBuffer {
         topic_id: Uuid,
     ) {
         self.with(|state| {
-            // Held records wait for the commit of their start, which is impossible once their topic
-            // is deleted.
+            // Held records wait until a transaction has committed the start of their partition. If
+            // the topic was recreated, that commit can never happen, so drop them.
             let handling = state.options.handling;
             if let Some(buffered) = state.current(id, partition)
                 && buffered.is_held(handling, &self.config)
@@ -141,9 +142,12 @@ impl FetchBuffer {
         });
     }
 
-    /// Returns how many bytes the next fetch from a broker may have. None if too many are unread:
-    /// the driver is then woken when half of them are left. Waking it earlier would cause many
-    /// small fetches. The consumer fetches from `brokers` brokers.
+    /// Returns how many bytes the next fetch from `node` may have. `brokers` is the number of
+    /// brokers that the consumer fetches from.
+    ///
+    /// Returns None if the unread bytes have reached the read-ahead limit. The driver is then woken
+    /// when they have fallen to half of that limit, because waking it earlier would cause many
+    /// small fetches.
     pub(in crate::consumer) fn room(&self, node: NodeId, brokers: usize) -> Option<usize> {
         self.with(|state| {
             let mut limit = self.config.broker_limit();
@@ -180,15 +184,16 @@ impl FetchBuffer {
     }
 
     /// Returns the size to which the fetch of a partition may grow. Each reader holds one fetch
-    /// that the broker's limit does not count.
+    /// that does not count against fetch.max.bytes, so that limit is divided by the number of
+    /// readers.
     pub(in crate::consumer) fn reader_share(&self) -> usize {
         let readers = self
             .with(|state| if state.own_readers.is_empty() { 1 } else { state.partitions.len() });
         self.config.broker_limit() / readers.max(1)
     }
 
-    /// Whether the next fetch must leave a partition out until its reader has read more. Only while
-    /// there are several readers.
+    /// Whether the next fetch must leave a partition out until its reader has read more. This is
+    /// always false unless some partition has its own reader.
     ///
     /// That is the case if the partition's own reader has max.partition.fetch.bytes unread, or if
     /// another response could exceed the broker's limit. But a reader that waits always gets

@@ -103,6 +103,7 @@ struct SharedReader {
 /// The partitions that have their own reader, so that a slow one does not delay the others.
 #[derive(Debug, Default)]
 struct OwnReaders {
+    /// Whether every partition has its own reader, after [`FetchBuffer::split`].
     has_all: bool,
     /// The partitions that have their own queue, each with the waker to call when that queue stops
     /// being empty. Queues outlive assignments.
@@ -232,7 +233,8 @@ impl BufferState {
     }
 
     /// Wakes the reader of a partition that may have unread records. `was_empty` says whether a
-    /// poll would have found nothing before.
+    /// poll would have found nothing before. Only in that case is the watcher of the partition's
+    /// queue woken too.
     fn wake_reader(&mut self, partition: &TopicPartition, was_empty: bool) {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
 

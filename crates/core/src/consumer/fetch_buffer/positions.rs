@@ -101,7 +101,7 @@ impl FetchBuffer {
         self.with_offsets(partition, |offsets| offsets.position())?
     }
 
-    /// Whether a partition is being fetched, and its next poll begins at this offset.
+    /// Whether a partition is being fetched, and its next poll begins at `offset`.
     pub(in crate::consumer) fn is_read_next(
         &self,
         partition: &TopicPartition,
@@ -114,8 +114,8 @@ impl FetchBuffer {
         })
     }
 
-    /// Returns the leader epoch of the record before `offset`, if that is the position or in the
-    /// fetch that is being read.
+    /// Returns the leader epoch of the record before `offset`. It is known only if `offset` is the
+    /// current position, or lies in the fetch that is being read.
     pub(in crate::consumer) fn epoch_before(
         &self,
         partition: &TopicPartition,
@@ -234,7 +234,10 @@ impl FetchBuffer {
             let seek = buffered.offsets().transaction_committed(position, topic_id, id);
             match seek {
                 Some(start) => state.seek(partition, start),
-                None => state.wake_reader(partition, false),
+                None => {
+                    let was_empty = false;
+                    state.wake_reader(partition, was_empty);
+                }
             }
             seek.is_some()
         })
@@ -245,7 +248,9 @@ impl FetchBuffer {
         self.with(|state| std::mem::take(&mut state.lost).into_keys().next_back())
     }
 
-    /// Forgets the lost partitions, unless the uncommitted records of `partition` were lost too.
+    /// Forgets the lost partitions when a transaction begins, because it has no records from before
+    /// its poll. `partition` is the one that was just polled. If it is gone or has no uncommitted
+    /// records, it may have been lost after the poll, so the losses are kept.
     pub(in crate::consumer) fn forget_loss_if_owned(&self, partition: &TopicPartition) {
         self.with(|state| {
             if let Some(buffered) = state.partitions.get_mut(partition)

@@ -12,8 +12,8 @@ use crate::error::Error;
 use crate::invariant::bug;
 use crate::signal::Signal;
 
-/// A search for records to evict visits every partition. On average, a busy reader visits at most
-/// this many for each turn.
+/// Limits the cost of `evict_paused`, which visits every partition. With 160 partitions, a busy
+/// reader runs it on every tenth turn, which averages this many visits per turn.
 const EVICTION_CHECKS_PER_TURN: usize = 16;
 
 /// What a reader finds in the buffer.
@@ -106,7 +106,8 @@ impl FetchBuffer {
 
             state.changed.insert(partition.clone());
             state.fetch_for_shared_reader();
-            state.wake_reader(partition, true);
+            let was_empty = true;
+            state.wake_reader(partition, was_empty);
         });
     }
 
@@ -158,8 +159,8 @@ impl BufferState {
             // The reader may never run out of records from other brokers, so the eviction cannot
             // wait until it is idle.
             self.reader.turns_since_eviction += 1;
-            if self.reader.turns_since_eviction * EVICTION_CHECKS_PER_TURN >= self.partitions.len()
-            {
+            let affordable_checks = self.reader.turns_since_eviction * EVICTION_CHECKS_PER_TURN;
+            if affordable_checks >= self.partitions.len() {
                 self.evict_paused();
             }
         }
@@ -222,7 +223,8 @@ impl BufferState {
         let is_shared = !self.own_readers.contains(partition);
         let max_records = self.options.poll_limit.unwrap_or(config.max_poll_records);
         if let Some(part) = buffered.take_part(max_records, self.options.is_streaming) {
-            // With librdkafka, a rebalance waits only for its callback.
+            // With librdkafka's rules, a rebalance waits only for the callback, and not until the
+            // records of the last poll are handled.
             let delays_rebalance = is_shared && !self.options.handling.is_librdkafka();
             self.reader.last_polled = delays_rebalance.then(|| partition.clone());
             return Some(NextRead::Outcome(FetchOutcome::Batches(part)));
@@ -253,7 +255,7 @@ impl BufferState {
     }
 
     /// Queues the rest of a paused partition's current batches again, where they count against the
-    /// limits and can be evicted. Drops a decompressed batch (behaviour consumer_95).
+    /// limits and can be evicted. Any decompressed data is freed (behaviour consumer_95).
     fn requeue_current(&mut self, partition: &TopicPartition) {
         let buffered = self.partitions.get_mut(partition);
         let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else {
@@ -317,11 +319,11 @@ impl BufferState {
         }
     }
 
-    /// Drops the queued records of paused partitions if they keep the driver from fetching others.
-    /// The log still has them.
+    /// Drops the queued records of paused partitions if their memory keeps the driver from fetching
+    /// other partitions. They are fetched again when the partition is resumed.
     ///
-    /// They stay as long as their broker also has queued records of a partition that the reader is
-    /// going to take.
+    /// The records are kept as long as their broker also has queued records of a partition that the
+    /// reader is going to take.
     fn evict_paused(&mut self) {
         self.reader.turns_since_eviction = 0;
         let is_full = |share: &NodeShare| share.wake_at_bytes.is_some() || share.is_crowded();

@@ -38,7 +38,7 @@ const PROTOCOL_TYPE: &str = "consumer";
 /// `JOIN_GROUP_TIMEOUT_LAPSE`.
 const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
 
-/// How long the leader waits for the metadata of a topic at most. Then it assigns the known
+/// The longest that the leader waits for the metadata of a topic. After that it assigns the known
 /// partitions, and starts another rebalance when the metadata arrives.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -165,6 +165,8 @@ impl ClassicMembership {
     }
 
     fn member_for(&self, assignor: Assignor) -> GroupMember {
+        // The eager sticky assignor has revoked everything before the join, so it needs the
+        // previous assignment in order to be sticky.
         let owned = if assignor == Assignor::Sticky {
             &self.last_owned
         } else {
@@ -186,6 +188,8 @@ impl ClassicMembership {
         let config = &self.lifecycle.config;
         let member = &turn.state.group.member;
         self.successor_check.cancel(turn.client);
+        // A static member without a member id has just started, and may be replacing an instance
+        // that stopped in the middle of a rebalance.
         if member.instance_id.is_some() && member.member_id.is_empty() {
             self.successor_check = SuccessorCheck::Due;
         }
@@ -248,8 +252,8 @@ impl ClassicMembership {
     ) {
         let member = &mut turn.state.group.member;
         let generation = latest_membership(self.unsynced.as_ref(), member).generation;
-        // A KIP-848 group has no leader, and its generations are member epochs. Those can skip
-        // values without the member losing its partitions.
+        // A response without a leader comes from a KIP-848 group. Its generations are member
+        // epochs, which can skip values without the member losing its partitions.
         let has_missed_generation =
             response.generation_id > generation.saturating_add(1) && !response.leader.is_empty();
         member.member_id.clone_from(&response.member_id);
@@ -362,6 +366,7 @@ impl ClassicMembership {
     fn apply_assignment(&mut self, turn: &mut ConsumerTurn<'_>) {
         let MemberLifecycle { owned, topics, .. } = &mut self.lifecycle;
         let revoked: BTreeSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
+        // The classic protocol assigns partitions by topic name, so they have no topic id.
         let added =
             self.last_owned.difference(owned.get()).map(|new| (new.clone(), Uuid::ZERO)).collect();
 
@@ -533,8 +538,9 @@ impl ClassicMembership {
                 if matches!(response.error_code, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS)
                 {
                     self.lifecycle.session.note_heartbeat_accepted();
-                    // During a join, only its success ends the streak, because the coordinator may
-                    // accept heartbeats and refuse SyncGroup.
+                    // During a join, an accepted heartbeat does not end the streak of failures,
+                    // because the coordinator may accept heartbeats and still refuse every
+                    // SyncGroup.
                     if !turn.state.group.is_joining {
                         self.lifecycle.retry.streak.end();
                     }
@@ -553,6 +559,7 @@ impl ClassicMembership {
             return turn.client.retry(completion, code, turn.now);
         }
 
+        // An error for an older generation than the current one is ignored.
         let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         let is_current = self.heartbeats.end().as_ref() == Some(member);
         // During a join, ILLEGAL_GENERATION is expected only until JoinGroup has succeeded. After
@@ -569,8 +576,8 @@ impl ClassicMembership {
         }
     }
 
-    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. If the response
-    /// has an error, returns its code.
+    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. Returns the error
+    /// code that the caller must handle, or NONE if there is nothing left to do.
     fn handle_rebalance_response(
         &mut self,
         completion: &Completion,

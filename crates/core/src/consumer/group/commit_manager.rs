@@ -41,11 +41,12 @@ use crate::warnings::Activity;
 /// An asynchronous commit fails if this many calls are already waiting.
 const CALLS_MAX: usize = 10_000;
 
-/// How long auto-commit waits for fresh metadata if partitions are paused.
+/// How long auto-commit waits for fresh metadata if partitions are paused. `take_auto_commit`
+/// explains why.
 const REFRESH_TIME: Duration = Duration::from_millis(200);
 
-/// The fraction of the close timeout that is reserved for leaving the group, in case the last
-/// commit does not complete.
+/// 1/`LEAVE_SHARE` of the close timeout is reserved for leaving the group, in case the last commit
+/// does not complete.
 const LEAVE_SHARE: u32 = 4;
 
 /// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (behaviour
@@ -131,6 +132,7 @@ impl CommitManager {
             failing_since: None,
             auto_commit_at: if config.auto_commit { Instant::ORIGIN } else { Instant::FAR_FUTURE },
             has_requested_metadata: false,
+            // A consumer with auto-commit has no transactions, so it never needs a renewal.
             renew_at: config.auto_commit.then_some(Instant::FAR_FUTURE),
             leave_at: Instant::FAR_FUTURE,
             is_closing: false,
@@ -261,7 +263,8 @@ impl CommitManager {
         }
 
         // While a topic is missing from the metadata, the waiting offsets may belong to both a
-        // deleted topic and its replacement.
+        // deleted topic and its replacement. We cannot tell which is the current one, so refuse
+        // both.
         let mixed = TopicIds::ambiguous(
             offsets.iter().map(|(partition, next)| (&partition.topic, next.topic_id)),
         );
@@ -276,7 +279,8 @@ impl CommitManager {
 
     /// Sends the offsets of all waiting calls and of auto-commit in one request.
     fn commit(&mut self, turn: &mut ConsumerTurn<'_>) {
-        // The last auto-commit must follow the calls, because it may have newer offsets.
+        // During a close, the last auto-commit waits until all calls are sent, because it may have
+        // newer offsets and must not be overwritten by theirs.
         let is_last = self.calls.is_empty() || !self.is_closing;
         let mut offsets =
             if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
@@ -327,8 +331,9 @@ impl CommitManager {
         results: &BTreeMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends
-        // the retries.
+        // Retry an error of a partition that our metadata has, because the coordinator may not know
+        // a new topic yet. If the topic was in fact deleted, the refresh removes it from the
+        // metadata, which ends the retries.
         let cluster = Arc::clone(turn.client.metadata.cluster());
         let exists = |partition: &TopicPartition| {
             cluster.partition(&partition.topic, partition.partition).is_some()
@@ -375,8 +380,9 @@ impl CommitManager {
         }
     }
 
-    /// Logs the first of consecutive errors that no retry follows, and reports commits that keep
-    /// failing. If auto-commit cannot recover from the error, the next poll returns it.
+    /// Notes a failed commit. An error that will not be retried is logged, but only the first of a
+    /// series, and commits that keep failing cause a warning. If auto-commit cannot recover from
+    /// the error, the next poll returns it.
     fn note_error(
         &mut self,
         error: &Error,
@@ -393,7 +399,8 @@ impl CommitManager {
             }
         }
 
-        // A healthy rebalance may wait for its members for minutes.
+        // REBALANCE_IN_PROGRESS does not count as failing, because a healthy rebalance may wait for
+        // its members for minutes.
         if error.code() != Some(ErrorCode::REBALANCE_IN_PROGRESS) {
             let since = *self.failing_since.get_or_insert(turn.now);
             let group = format_args!("`{}`", self.config.group_id);
@@ -425,6 +432,8 @@ impl CommitManager {
             && !code.is_retriable()
             && code != ErrorCode::GROUP_AUTHORIZATION_FAILED
         {
+            // The error may mean that the membership has ended, which is for the membership manager
+            // to decide.
             group.commit_refusal = Some(code);
         }
 

@@ -35,7 +35,8 @@ const LEAVING: i32 = -1;
 /// The epoch of a static member that leaves for a short time.
 const LEAVING_FOR_NOW: i32 = -2;
 
-/// How long commits wait for the response to a heartbeat.
+/// The longest that commits wait for a heartbeat in flight, whose response may change the member
+/// epoch.
 const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long TCP may still deliver a heartbeat after its connection was closed.
@@ -58,8 +59,8 @@ struct UnsentFields {
 }
 
 impl UnsentFields {
-    /// The coordinator answers a heartbeat with all fields with the whole assignment, so that a
-    /// lost response does no harm.
+    /// When a heartbeat has all fields, the coordinator responds with the whole assignment. That
+    /// repairs the loss of an earlier response.
     const ALL: Self = Self { settings: true, subscription: true, partitions: true };
 }
 
@@ -237,15 +238,17 @@ impl ConsumerMembership {
             code if code.is_retriable() => {
                 self.lifecycle.report_failure(Activity::Heartbeat, Error::from_code(code), turn);
                 turn.client.note_coordinator_error(&self.lifecycle.coordinator, code);
-                self.repeat_heartbeat(code.is_stale_coordinator(), turn);
+                let may_have_moved = code.is_stale_coordinator();
+                self.repeat_heartbeat(may_have_moved, turn);
             }
-            // One topic makes the whole heartbeat fail. The metadata shows which one, and the next
-            // heartbeat leaves it out.
+            // A single unauthorized topic makes the whole heartbeat fail. Refresh the metadata to
+            // learn which topic it is, so that the next heartbeat can leave it out.
             code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED
                 if self.lifecycle.retry.failures < DENIED_HEARTBEATS_MAX =>
             {
                 turn.client.metadata.request_update(RefreshReason::Stale(code));
-                self.repeat_heartbeat(false, turn);
+                let may_have_moved = false;
+                self.repeat_heartbeat(may_have_moved, turn);
             }
             code => {
                 let error = self.lifecycle.refusal(code, response.error_message.as_deref());
@@ -254,6 +257,8 @@ impl ConsumerMembership {
         }
     }
 
+    /// Schedules another heartbeat with all fields. If the coordinator may have moved, the first
+    /// retry skips the backoff, because it probably goes to another broker.
     fn repeat_heartbeat(&mut self, may_have_moved: bool, turn: &mut ConsumerTurn<'_>) {
         self.unsent = UnsentFields::ALL;
         if may_have_moved {
@@ -271,14 +276,14 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
             self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
 
-        // Only the response to a heartbeat shows whether the member is fenced, so one is sent at
-        // once (behaviour field_36).
+        // A commit was rejected for its member id or epoch. Only the response to a heartbeat shows
+        // whether the member is really fenced, so send one at once (behaviour field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
         }
 
-        // The member keeps its epoch. If the coordinator still has the member, it sends the
-        // assignment again.
+        // After a session timeout, the member gives up its partitions but keeps its epoch. If the
+        // coordinator still knows the member, it sends the assignment again.
         if self.lifecycle.take_session_timeout(turn.now) {
             self.reconciliation = Reconciliation::default();
             self.unsent = UnsentFields::ALL;
@@ -335,7 +340,8 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
             Err(failure) if is_temporary(&failure) => {
                 self.lifecycle.report_failure(Activity::Heartbeat, failure, turn);
                 self.sends_all_until = turn.now + LATE_HEARTBEAT_TIMEOUT;
-                self.repeat_heartbeat(true, turn);
+                let may_have_moved = true;
+                self.repeat_heartbeat(may_have_moved, turn);
             }
             Err(failure) => self.lifecycle.fail(self.lifecycle.failure(failure), turn),
         }
@@ -401,7 +407,8 @@ impl Reconciliation {
 
         let applied = &self.applied;
 
-        // The metadata may lack a topic for a while. That must not revoke its partitions.
+        // Look up topic names in the applied assignment first, because the metadata may lack a
+        // topic for a while, and that must not revoke its partitions.
         let names: BTreeMap<Uuid, &Arc<str>> =
             applied.iter().map(|(id, partition)| (*id, &partition.topic)).collect();
 
@@ -422,6 +429,8 @@ impl Reconciliation {
             }
         }
 
+        // A new assignment is acknowledged even if it changes nothing, but only once all its topics
+        // are known.
         let must_acknowledge = is_complete && self.is_acknowledgement_due;
         if wanted == *applied && !must_acknowledge {
             return None;
@@ -447,7 +456,8 @@ impl Reconciliation {
     fn complete(&mut self, owned: &BTreeSet<TopicPartition>, now: Instant) -> bool {
         let Some(mut applied) = self.applying.take() else { return false };
 
-        // The member lacks the partitions whose `assigned` callback has failed.
+        // Partitions whose `assigned` callback has failed were dropped from `owned`. Try to assign
+        // them again after a pause.
         if applied.len() > owned.len() {
             applied.retain(|(_, partition)| owned.contains(partition));
             self.retry_at = now + CALLBACK_BACKOFF;

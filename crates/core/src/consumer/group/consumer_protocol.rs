@@ -82,13 +82,14 @@ fn encode_user_data(
         Assignor::CooperativeSticky => {}
         Assignor::Sticky => {
             let topics: Vec<_> = by_topic(&member.owned).into_iter().collect();
+            let is_flexible = false;
             encoder.array(
                 &topics,
-                false,
+                is_flexible,
                 "StickyAssignor.previous_assignment",
                 |encoder, (topic, ids)| {
-                    encoder.string(topic, false, "StickyAssignor.topic")?;
-                    encoder.array(ids, false, "StickyAssignor.partitions", |encoder, id| {
+                    encoder.string(topic, is_flexible, "StickyAssignor.topic")?;
+                    encoder.array(ids, is_flexible, "StickyAssignor.partitions", |encoder, id| {
                         encoder.i32(*id);
                         Ok(())
                     })
@@ -131,8 +132,8 @@ pub fn decode_subscription(
     };
 
     match (assignor, subscription.user_data) {
-        // A member that has released its partitions sends the previous ones here. As in Kafka,
-        // invalid data is ignored.
+        // With the eager sticky assignor, a member owns nothing when it joins, so it sends its
+        // previous partitions in the user data. As in Kafka, invalid data is ignored.
         (Assignor::Sticky, user_data) => {
             let previous = user_data.and_then(|user_data| decode_sticky(user_data).ok());
             let PreviousAssignment { partitions, generation } = previous.unwrap_or_default();
@@ -161,14 +162,17 @@ fn decode_sticky(user_data: Bytes) -> Result<PreviousAssignment, DecodeError> {
     let mut decoder = Decoder::new(user_data);
     decoder.limit_elements(ELEMENTS_MAX);
 
-    // The numbers are the smallest sizes of an element: two lengths for a topic, and one `i32`.
-    let topics = decoder.array(false, 6, "StickyAssignor.previous_assignment", |decoder| {
-        let topic: Arc<str> = decoder.string(false, "StickyAssignor.topic")?.into();
-        let ids = decoder.array(false, 4, "StickyAssignor.partitions", |decoder| {
-            decoder.i32("StickyAssignor.partitions")
+    // The numbers are the smallest sizes of an element in bytes: 6 for a topic (the lengths of its
+    // name and of its list), and 4 for a partition.
+    let is_flexible = false;
+    let topics =
+        decoder.array(is_flexible, 6, "StickyAssignor.previous_assignment", |decoder| {
+            let topic: Arc<str> = decoder.string(is_flexible, "StickyAssignor.topic")?.into();
+            let ids = decoder.array(is_flexible, 4, "StickyAssignor.partitions", |decoder| {
+                decoder.i32("StickyAssignor.partitions")
+            })?;
+            Ok(ids.into_iter().map(move |id| TopicPartition::new(Arc::clone(&topic), id)))
         })?;
-        Ok(ids.into_iter().map(move |id| TopicPartition::new(Arc::clone(&topic), id)))
-    })?;
 
     let generation = decoder.i32("StickyAssignor.generation").ok();
     Ok(PreviousAssignment { partitions: topics.into_iter().flatten().collect(), generation })

@@ -248,12 +248,13 @@ impl GroupChannel {
         let version = state.subscription.version;
         drop(state);
 
-        let has_returned = self.buffer.select(version, |topic| {
+        let is_any_resubscribed = self.buffer.select(version, |topic| {
             selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
         });
-        if has_returned {
-            // As after an empty subscription, the next poll must not declare the records of the
-            // last one as handled.
+        if is_any_resubscribed {
+            // A topic was removed from the subscription and added again while the member still has
+            // its hidden partitions. Treat that like `unsubscribe` followed by `subscribe`: the
+            // member leaves, and the records of the last poll do not count as handled.
             self.buffer.take_back_last_poll();
             self.lock().subscription.must_leave = true;
         }
@@ -262,7 +263,8 @@ impl GroupChannel {
 
 /// The driver's side.
 impl GroupChannel {
-    /// Takes the application's new subscription. None if it has not changed since the last call.
+    /// Takes the application's new subscription. Returns `None` if it has not changed since the
+    /// last call, and `Some(None)` if the application has unsubscribed.
     pub(super) fn take_selection(&self) -> Option<Option<TopicSelection>> {
         if !self.lock().subscription.is_new {
             return None;
@@ -273,8 +275,8 @@ impl GroupChannel {
         })
     }
 
-    /// Begins a membership if the application has polled since the last one. If not, its next poll
-    /// wakes the driver.
+    /// Begins a membership if the application has polled since the last one ended, and has received
+    /// all errors. Returns whether it began. If not, the application's next poll wakes the driver.
     pub(super) fn begin_membership(&self) -> bool {
         let mut state = self.lock();
         let has_polled = state.callbacks.running_since().is_none()
@@ -389,7 +391,8 @@ impl GroupChannel {
         self.reader_rights.notify(usize::MAX);
     }
 
-    /// Forgets these partitions with their positions (behaviour field_31).
+    /// Forgets these partitions with their positions, because another member may commit later
+    /// offsets before they are assigned again (behaviour field_31).
     pub(super) fn remove(&self, partitions: &BTreeSet<TopicPartition>) {
         self.buffer.remove(partitions);
         self.lock().released.clear();

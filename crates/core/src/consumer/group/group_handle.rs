@@ -37,7 +37,7 @@ use crate::signal::Signal;
 use crate::sync::EventListener;
 use crate::time::{Instant, WallClock};
 
-/// The fraction of the close timeout that is reserved for the last commit and for leaving the
+/// 1/`CLOSE_RESERVE_SHARE` of the close timeout is reserved for the last commit and for leaving the
 /// group.
 const CLOSE_RESERVE_SHARE: u32 = 3;
 /// The upper limit of that reserved time.
@@ -46,8 +46,8 @@ const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
 /// The future result of a commit. Dropping it does not cancel the commit.
 pub type PendingCommit = Pending<()>;
 
-/// The future result of a lookup of committed offsets. It lacks partitions for which the group has
-/// committed none.
+/// The future result of a lookup of committed offsets. Partitions without a committed offset are
+/// left out.
 pub type PendingCommitted = Pending<OffsetsByPartition>;
 
 /// The application's side of a member of a consumer group; cheap to clone.
@@ -307,8 +307,8 @@ impl GroupHandle {
         }
     }
 
-    /// Whether the application may take records. It must not while its session may have ended,
-    /// after a freeze of the process.
+    /// Whether the application may take records. This is false while the member's session may have
+    /// ended, for example after the process was frozen.
     ///
     /// This takes no lock. The caller may pass a slightly stale time, at the risk of missing a
     /// freeze that the driver has not noticed yet.
@@ -317,8 +317,8 @@ impl GroupHandle {
         self.channel.is_readable(now)
     }
 
-    /// Waits until the member [is readable](Self::is_readable), or closed. For a caller that takes
-    /// records in another way than by a poll.
+    /// Waits until the member [is readable](Self::is_readable), or closed. This is for callers that
+    /// take records without [`poll_event`](Self::poll_event), which makes the same check.
     pub fn poll_readable(&self, cx: &Context<'_>, now: Instant) -> Poll<()> {
         self.channel.poll_readable(cx, now)
     }
@@ -355,8 +355,8 @@ impl GroupHandle {
     }
 
     /// Notes that a callback begins, and returns the handle for its own commits. All other commits
-    /// are refused until it has [ended](Self::end_callback). If it takes max.poll.interval.ms, the
-    /// member leaves its group.
+    /// are refused until it has [ended](Self::end_callback). If the callback takes longer than
+    /// max.poll.interval.ms, the member leaves its group.
     #[must_use]
     pub fn begin_callback(&self, now: Instant) -> Self {
         let id = self.channel.lock().callbacks.begin(now);
@@ -481,7 +481,7 @@ impl GroupHandle {
         self.channel.processor.get_or_init(Arc::default)
     }
 
-    /// Returns what a probe must be told about the processor.
+    /// Returns the processor's status, for a liveness or readiness probe.
     pub fn processor_status(&self, now: Instant) -> StatusReport {
         let watch = self.processor_watch();
         let report = watch.status(now);
@@ -517,7 +517,8 @@ impl GroupHandle {
             let state = self.channel.lock();
             let mut call =
                 self.new_commit(CommitSlot::PerPartition(slot), CommitMode::Sync, &state, now)?;
-            if let Err(error) = self.check_handling(true) {
+            let names_offsets = true;
+            if let Err(error) = self.check_handling(names_offsets) {
                 call.slot.fail(error);
                 return None;
             }
@@ -581,7 +582,8 @@ impl GroupHandle {
     }
 
     /// Refuses a commit that could skip the records of an aborted transaction, or a record whose
-    /// handler is still running.
+    /// handler is still running. `names_offsets` is true if the application has chosen the offsets
+    /// itself, instead of committing what is handled.
     fn check_handling(&self, names_offsets: bool) -> Result<()> {
         let handling = self.consumer.buffer.handling();
         let is_refused =
@@ -596,6 +598,9 @@ impl GroupHandle {
         let buffer = &self.consumer.buffer;
         self.check_handling(matches!(scope, CommitScope::Offsets(_) | CommitScope::Records(_)))?;
 
+        // Picks the position to commit, and notes that its commit has begun. `is_reader` is true if
+        // the caller is the one that reads the partition: only then can the commit cover the last
+        // poll.
         let begin_polled = |partition: &TopicPartition,
                             offsets: &mut PartitionOffsets,
                             is_reader: bool| {
@@ -621,16 +626,18 @@ impl GroupHandle {
                     return Err(errors::commit_not_owned(partition));
                 }
                 let is_reader = state.readers.is_none();
-                return Ok(to_commit(
-                    buffer.collect(|name, of| begin_polled(name, of.offsets(), is_reader)),
-                ));
+                let polled = buffer
+                    .collect(|name, buffered| begin_polled(name, buffered.offsets(), is_reader));
+                return Ok(to_commit(polled));
             }
             CommitScope::Partition(partition) if has_old_reader(&partition) => {
                 return Err(errors::commit_not_owned(&partition));
             }
             CommitScope::Partition(partition) => {
-                let polled = buffer
-                    .with_offsets(&partition, |offsets| begin_polled(&partition, offsets, true));
+                let is_reader = true;
+                let polled = buffer.with_offsets(&partition, |offsets| {
+                    begin_polled(&partition, offsets, is_reader)
+                });
                 return Ok(to_commit(Vec::from_iter(polled.flatten())));
             }
             CommitScope::Offsets(offsets) => offsets
@@ -652,8 +659,11 @@ impl GroupHandle {
     /// subscription.
     fn owns(&self, partition: &TopicPartition, origin: RecordOrigin, state: &ChannelState) -> bool {
         let is_owned = self.consumer.buffer.with_offsets(partition, |offsets| offsets.owns(origin));
+        // A record of an unassigned partition may be committed only by a consumer that has never
+        // been a member. Otherwise another member may own that partition by now.
+        let may_commit_unassigned = !origin.is_known() || !state.has_been_member;
         state.reader_right(partition) != Some(ReaderPermission::Nothing)
-            && is_owned.unwrap_or(!origin.is_known() || !state.has_been_member)
+            && is_owned.unwrap_or(may_commit_unassigned)
     }
 
     /// Notes that these offsets are being committed, and adds their leader epochs and topic ids.
@@ -700,7 +710,9 @@ impl GroupHandle {
             for PartitionPosition { partition, .. } in
                 buffer.positions(PartitionOffsets::uncommitted)
             {
-                buffer.rewind(&partition, true);
+                // As with auto-commit, the handled records are not redelivered.
+                let has_auto_commit = true;
+                buffer.rewind(&partition, has_auto_commit);
                 self.driver().notify();
             }
         }
@@ -870,8 +882,9 @@ impl GroupHandle {
 
         positions.sort_by(|a, b| a.partition.cmp(&b.partition));
 
-        // Refuse offsets while the member has no generation. The coordinator would accept offsets
-        // without a generation from any consumer.
+        // Fail if a partition with uncommitted records was lost, or if the member has no
+        // generation. The coordinator cannot fence offsets without a generation: it accepts them
+        // from any consumer.
         if let Some(lost) = buffer.take_loss() {
             return Err(partition_lost(lost));
         }
@@ -936,7 +949,8 @@ impl GroupHandle {
         Ok(())
     }
 
-    /// Returns the error for a seek that was part of the aborted transaction.
+    /// Moves the partitions with uncommitted records back. Returns an error if that has discarded a
+    /// seek that was part of the aborted transaction.
     pub(super) fn rewind_uncommitted(&self) -> Option<Error> {
         let mut discarded_seek = None;
         let buffer = &self.consumer.buffer;
@@ -947,6 +961,7 @@ impl GroupHandle {
             self.driver().notify();
         }
 
+        // After the rewind, earlier losses must not fail the next transaction.
         buffer.take_loss();
         discarded_seek
     }

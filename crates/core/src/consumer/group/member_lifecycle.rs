@@ -219,7 +219,7 @@ impl MemberLifecycle {
             self.session.end_turn(is_in_group, turn.now);
         self.channel.allow_reading(readable_until, turn.now);
 
-        let always = [
+        let timers = [
             self.topics.touch_at(),
             self.retry.next_at,
             next_turn_at,
@@ -228,7 +228,7 @@ impl MemberLifecycle {
             self.check_processor(turn),
         ];
         let mut poll_at =
-            always.into_iter().filter(|at| *at > turn.now).fold(Instant::FAR_FUTURE, Instant::min);
+            timers.into_iter().filter(|at| *at > turn.now).fold(Instant::FAR_FUTURE, Instant::min);
         if self.is_member() {
             poll_at = poll_at.min(self.poll_deadline(turn.now)).min(self.owned.next_timeout());
         }
@@ -255,13 +255,15 @@ impl MemberLifecycle {
         self.leaving =
             Some(turn.client.submit(self.coordinator.clone(), original.clone(), turn.now));
 
-        // A broker reads a request only after it has answered the previous one on that connection.
-        // Behind a slow commit, this one would still be unread when the client closes, and the
-        // group would wait session.timeout.ms for the member. So a copy takes another connection.
-        // It needs no lookup of the coordinator, which could wait behind the same commit. The
-        // original is sent too, because the coordinator may have moved, and a distant link may
-        // leave no time to connect. A closed consumer never joins again, so leaving twice does no
-        // harm.
+        // `abandoned_commit` is set if the close has stopped waiting for a slow commit. A broker
+        // reads a request only after it has answered the previous one on that connection, so our
+        // request would still be unread when the client closes, and the group would wait
+        // session.timeout.ms for the member. So send a copy on another connection, directly to the
+        // same broker, because a lookup of the coordinator could wait behind the commit too.
+        //
+        // The original is still needed, because the coordinator may have moved, and on a distant
+        // link there may be no time to connect. A closed consumer never joins again, so leaving
+        // twice does no harm.
         if let Some(node) = turn.state.group.abandoned_commit {
             let copy = UnsentRequest { lane: Lane::Rebalance, ..original };
             self.leaving = Some(turn.client.submit(Target::Node(node), copy, turn.now));
@@ -308,7 +310,7 @@ impl MemberLifecycle {
         self.channel.fail(error);
     }
 
-    /// Does nothing during a rebalance.
+    /// Starts the metrics and the tracing span of a rebalance, unless one is already in progress.
     pub(super) fn begin_rebalance(&mut self, reason: &str, turn: &mut ConsumerTurn<'_>) {
         self.rebalance.begin(reason, turn);
         self.rebalance_loop.note_begin(
@@ -319,7 +321,7 @@ impl MemberLifecycle {
         );
     }
 
-    /// Does nothing outside of a rebalance.
+    /// Ends the metrics and the tracing span of the rebalance in progress, if there is one.
     pub(super) fn complete_rebalance(&mut self, turn: &ConsumerTurn<'_>) {
         self.rebalance.complete(turn);
         self.rebalance_loop.note_complete(turn.now);

@@ -40,18 +40,19 @@ pub(super) struct SessionTimes {
     pub(super) next_turn_at: Instant,
 }
 
-/// Notices the three ways in which a session ends without a word from the coordinator.
+/// Notices the three ways in which a session can end without the coordinator saying so.
 ///
-/// If heartbeats have no response, the member loses its partitions (behaviour consumer_39). That
-/// timeout counts from the first such heartbeat, so that a shorter move of the coordinator costs no
-/// partitions (behaviour consumer_35). With KIP-848, the broker does not report its session
-/// timeout, so we use the default of session.timeout.ms, which equals the broker's default.
+/// If heartbeats get no response for session.timeout.ms, the member loses its partitions (behaviour
+/// consumer_39). That time counts from the first unanswered heartbeat, so that a coordinator
+/// failover that takes less time costs no partitions (behaviour consumer_35). With KIP-848, the
+/// broker does not report its session timeout, so we use the default of session.timeout.ms, which
+/// equals the broker's default.
 ///
 /// If the process was frozen, it has sent no heartbeats. Its records then wait until the
 /// coordinator accepts one (behaviour consumer_98).
 ///
-/// After an outage of the network, a fetch can be faster than the heartbeat that shows the end of
-/// the session (behaviour consumer_99).
+/// After a network outage, a fetch can be faster than the heartbeat that shows the end of the
+/// session. So records wait for the coordinator then too, but only briefly (behaviour consumer_99).
 #[derive(Debug)]
 pub(super) struct MemberSession {
     timeout_at: Option<Instant>,
@@ -125,6 +126,8 @@ impl MemberSession {
                 OutageCheck::CutOffSince(now)
             }
             OutageCheck::CutOffSince(since) if is_connected && now - since >= self.freeze_time => {
+                // The connection to the coordinator may still be in its reconnect backoff, to which
+                // jitter adds up to a fifth.
                 let backoff = config.consumer.client.reconnect_backoff_max;
                 OutageCheck::HoldsRecordsUntil(now + backoff + backoff / 5 + OUTAGE_CHECK_MARGIN)
             }
@@ -201,8 +204,8 @@ impl MemberSession {
         }
     }
 
-    /// Handles a new generation. If a heartbeat is in flight to confirm the session after a freeze,
-    /// a new one must be sent.
+    /// Handles a new generation. A heartbeat that is in flight to confirm the session after a
+    /// freeze has the old generation, so a new one must be sent.
     pub(super) fn note_new_generation(&mut self) {
         if self.check == FreezeCheck::Sent {
             self.check = FreezeCheck::Due;

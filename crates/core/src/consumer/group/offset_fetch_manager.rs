@@ -123,8 +123,9 @@ impl OffsetFetchManager {
         });
 
         for (partition, id) in lookup.partitions {
-            // A seek has priority (behaviour field_38), and another member may have committed since
-            // an earlier assignment (behaviour field_31).
+            // Ignore the offset if the partition has had a seek since the request, because the seek
+            // has priority (behaviour field_38). Ignore it after a new assignment too, because
+            // another member may have committed in between (behaviour field_31).
             if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
                 continue;
             }

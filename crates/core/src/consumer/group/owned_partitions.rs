@@ -160,8 +160,9 @@ impl OwnedPartitions {
         group.is_revoking = false;
     }
 
-    /// Asks the `CommitManager` for the last commit. Returns how long to wait: the coordinator must
-    /// not remove the member meanwhile.
+    /// Asks the `CommitManager` for the last commit, and returns the deadline for it. The wait is
+    /// at most half of max.poll.interval.ms, so that the coordinator does not remove the member
+    /// meanwhile.
     fn release(&self, turn: &mut ConsumerTurn<'_>) -> Instant {
         turn.state.group.released =
             if self.changing.is_empty() { None } else { Some(self.changing.clone()) };
@@ -197,6 +198,8 @@ impl OwnedPartitions {
                     self.push_event(RebalanceEvent::Revoked, turn);
                     Some(ChangeStep::Revoking { has_commit_timed_out: is_committing })
                 }
+                // Commit again for what the callback has stored, unless the first commit has
+                // already used up its time.
                 ChangeStep::Revoking { has_commit_timed_out: false } => {
                     Some(ChangeStep::Flushing(self.release(turn)))
                 }

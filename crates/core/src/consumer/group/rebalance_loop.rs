@@ -11,8 +11,8 @@ use crate::warnings::{Activity, Warnings};
 
 /// An assignment that has lasted this long ends the series of rebalances.
 const STABLE_TIME: Duration = Duration::from_secs(10);
-/// A shorter series is normal, however long it takes. For example, a cooperative group needs two
-/// rebalances for each change.
+/// The number of rebalances in a series from which it can cause a warning. Fewer are normal,
+/// however long they take: for example, a cooperative group needs two rebalances for each change.
 const SERIES_MIN: u32 = 5;
 
 /// The current series of rebalances, each of which has closely followed the previous one.

@@ -121,8 +121,9 @@ impl SubscribedTopics {
             TopicSelection::Names(names) => Some(names.clone()),
             TopicSelection::BrokerRegex(_) => Some(BTreeSet::new()),
             TopicSelection::Matching(filter) => {
-                // The first response may belong to a request from before the subscription, which
-                // lacks most topics.
+                // A Metadata request from before the subscription may have been in flight, and its
+                // response lacks most topics. So while an update is still requested, one new
+                // version is not enough.
                 let is_fresh =
                     metadata.version() > self.selected_in + u64::from(metadata.update_requested());
                 let cluster = metadata.cluster();
@@ -143,8 +144,9 @@ impl SubscribedTopics {
         }
     }
 
-    /// Reports topics that are refused or missing. They have no partitions that could return the
-    /// error. Returns whether the refused ones have changed.
+    /// Reports topics that are refused or missing as errors of the member, because such topics have
+    /// no assigned partition that could return the error. Returns whether the set of refused topics
+    /// has changed.
     fn report_errors(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         let reported = std::mem::take(&mut self.refused);
         for (topic, code) in
@@ -156,7 +158,7 @@ impl SubscribedTopics {
             }
         }
 
-        // Ask again after the backoff, because an ACL may be added.
+        // Request the refused topics again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
         self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
 

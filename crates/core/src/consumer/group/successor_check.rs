@@ -1,11 +1,13 @@
 //! [`SuccessorCheck`]: finds partitions without an owner after a static member has started again.
 //!
-//! The new instance gets the assignment of the old one without a rebalance. But the old one may
-//! have been about to ask for one: in a cooperative rebalance, the leader withholds a partition
-//! until its owner has revoked it and joins again. Or the leader was away when a topic got more
-//! partitions. Neither the assignment nor the leader's list of members shows that, so the new
-//! instance describes the group. A follower checks its own topics, and the leader those of all
-//! members. Kafka's consumer does not do this (behaviour consumer_97).
+//! The new instance gets the assignment of the old one without a rebalance, even if the old one was
+//! about to start one. That happens in two cases. In a cooperative rebalance, the leader withholds
+//! a partition until its owner has revoked it and joins again, and the owner may stop in between.
+//! Or the leader is down while a topic gets more partitions.
+//!
+//! Neither the assignment nor the leader's list of members shows that, so the new instance sends
+//! DescribeGroups. A follower checks its own topics, and the leader those of all members. Kafka's
+//! consumer does not do this (behaviour consumer_97).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -21,8 +21,8 @@ use crate::consumer::errors;
 use crate::error::Error;
 use crate::producer::TransactionEnd;
 
-/// The application gets an error when a record has timed out alone this many times. A single
-/// timeout may be due to a broker or a freeze.
+/// The application gets an error when this many transactions with only the same single record have
+/// timed out. One timeout is not enough, because a broker or a freeze may have caused it.
 const TIMEOUTS_ALONE_MAX: u32 = 3;
 
 /// The offsets of one poll in a batch.
@@ -80,7 +80,8 @@ impl TransactBatchSize {
         time_since_poll: Duration,
         is_next: impl Fn(&TopicPartition, i64) -> bool,
     ) -> Option<Error> {
-        // A compacted log has fewer records than offsets.
+        // The offsets overstate the number of records if the log is compacted, so cap them at the
+        // limit.
         let offsets = batch
             .iter()
             .fold(0, |sum: i64, polled| sum.saturating_add(polled.next_offset - polled.from));
@@ -93,6 +94,9 @@ impl TransactBatchSize {
                 // that partition 1 has a backlog. If each commit of partition 1 doubled the limit
                 // again, that record would never be alone in a batch, and the application would
                 // never get its error.
+                //
+                // So raise the limit only when the consumer has moved past all records that timed
+                // out.
                 self.timed_out.retain(|partition, record| is_next(partition, record.position));
                 let fits_twice =
                     duration < timeout / 2 && time_since_poll < self.max_poll_interval / 2;

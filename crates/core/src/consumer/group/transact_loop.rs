@@ -83,8 +83,9 @@ impl TransactLoop {
         error
     }
 
-    /// Whether a partition returns no records until [`commit_starts`](Self::commit_starts) has
-    /// succeeded, or the offsets of quiet partitions must be renewed. A waiting poll is woken then.
+    /// Whether [`commit_starts`](Self::commit_starts) is needed, either because a partition returns
+    /// no records until its start is committed, or because the offsets of quiet partitions must be
+    /// renewed. A waiting poll is woken when this becomes true.
     pub fn has_start_to_commit(&self) -> bool {
         self.group.has_start_to_commit()
     }

@@ -1,4 +1,4 @@
-//! [`OffsetEvent`]: what each way of committing must have an answer to.
+//! [`OffsetEvent`]: the events that every [`Handling`](super::Handling) mode must handle.
 
 use super::origin::RecordAge;
 use crate::consumer::{FetchPosition, StartAt};

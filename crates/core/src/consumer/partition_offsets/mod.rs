@@ -192,7 +192,8 @@ impl PartitionOffsets {
     /// next owner gets again.
     pub(super) fn revoked(&self) -> Option<i64> {
         match self.mode {
-            // librdkafka's callback for a lost partition also sees a position that is committed.
+            // librdkafka's callback for a lost partition sees the position even if it is already
+            // committed.
             Mode::Librdkafka(_) => self.delivered(),
             _ => offset_of(self.uncommitted()),
         }
@@ -414,9 +415,9 @@ impl PartitionOffsets {
         topic_id: Uuid,
         id: FetchId,
     ) -> Option<StartAt> {
-        // A transaction also commits partitions of which it has no records, such as a start.
-        // Nothing holds those still while the commit is in flight. If a seek or a reset has moved
-        // one meanwhile, the commit must not become its rewind target.
+        // A transaction also commits offsets of partitions from which it has no records, such as a
+        // start offset. A seek or a reset can move such a partition while the commit is in flight,
+        // and in that case the commit must not become its rewind target.
         let was_reset =
             self.uncommitted().is_none() && offset_of(self.position.next) != Some(position.offset);
         if !self.has_sought_since(id) && !was_reset {

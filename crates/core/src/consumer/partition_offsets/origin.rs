@@ -4,7 +4,8 @@ use milena_protocol::Uuid;
 
 use crate::consumer::{FetchId, RecordOrigin};
 
-/// A program may seek back for each retry, so the memory for [`StepBack`]s needs a bound.
+/// The most [`StepBack`]s that are remembered. A program may seek back for each retry, so their
+/// memory needs a bound.
 const STEPS_BACK_MAX: usize = 8;
 
 /// The assignment, the seek and the topic that offsets belong to.
@@ -82,8 +83,8 @@ impl OffsetsOrigin {
     }
 
     pub(super) fn note_step_back(&mut self, id: FetchId, offset: i64) {
-        // An earlier step to the same offset or a higher one supersedes no record that this one
-        // does not.
+        // Drop earlier steps to the same offset or a higher one, because the new step supersedes
+        // all the records that they do.
         self.steps_back.retain(|earlier| earlier.offset < offset);
         self.steps_back.push(StepBack { id, offset });
 

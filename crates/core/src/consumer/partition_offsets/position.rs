@@ -33,12 +33,14 @@ impl ReadPosition {
     /// If nothing was delivered since the rewind target, the target follows the reset. Suppose that
     /// the group has 10, which retention has deleted, and that `latest` moves the position to 50. A
     /// rewind to 10 would cause another reset, perhaps to 60, which skips the records 50 to 59 that
-    /// the program wanted again. That does not apply while a transaction has an open batch. One
-    /// reset could move the position back to the target, and a second one forward, so that an abort
+    /// the program wanted again.
+    ///
+    /// There is an exception while a transaction has an open batch. One reset could then move the
+    /// position back to the target, and a second one forward. If the target followed, an abort
     /// would continue after the records of the batch.
     ///
-    /// Otherwise the target stays, so that the delivered records come again, unless a truncation
-    /// has cut it off.
+    /// In all other cases the target stays, so that the delivered records are redelivered, unless a
+    /// truncation has cut it off.
     pub(super) fn move_rewind_target_after_reset(
         &mut self,
         from: FetchPosition,
@@ -64,9 +66,10 @@ impl ReadPosition {
         Some(earlier(confirmed, last))
     }
 
-    /// Returns the offset that handled records must not take a commit past, because the records
-    /// from there on are still to be delivered. An offset that the program has committed ahead of
-    /// the position raises it, so that auto-commit does not undo that commit.
+    /// Returns the highest offset that a commit of handled records may contain. That is normally
+    /// the position, because the records from there on are still to be delivered. If the program
+    /// has committed an offset ahead of the position, the limit is that offset, so that auto-commit
+    /// does not undo the commit.
     pub(super) fn commit_limit(&self) -> Option<FetchPosition> {
         later(self.next, self.rewind_target)
     }

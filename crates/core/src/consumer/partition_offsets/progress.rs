@@ -67,8 +67,8 @@ impl WorkProgress {
         }
     }
 
-    /// Keeps the records of a commit in flight as handled. A seek needs this, because its
-    /// confirmation will be ignored.
+    /// Keeps the records of a commit in flight as handled. This is needed before a seek, because
+    /// the commit's confirmation is ignored after the seek.
     pub(super) fn keep_unconfirmed_commit(&mut self, position: &ReadPosition) {
         self.handled = later(self.handled, self.committable(position));
     }
@@ -93,8 +93,8 @@ impl WorkProgress {
         self.is_seek_ahead = false;
     }
 
-    /// Ends the seek if its target is known, and is not ahead of the handled records. That is so at
-    /// once after a seek back.
+    /// Ends the seek if its target is known, and is not ahead of the handled records. After a seek
+    /// back, that is true immediately.
     pub(super) fn end_seek_if_reached(&mut self, position: &ReadPosition) {
         if position.next.is_some() && offset_of(self.handled) >= offset_of(position.rewind_target) {
             self.end_seek();

@@ -14,9 +14,8 @@ use crate::consumer::StartAt;
 ///   of the transaction: it takes effect after a commit, and an abort discards it. Seeking at once
 ///   would erase both the offset to commit with the results, and the one to return to after an
 ///   abort.
-/// * Any other seek takes effect at once. It stays ahead until a transaction has committed its
-///   target, and no record is delivered before that
-///   ([`unsaved_start`](super::PartitionOffsets::unsaved_start)).
+/// * Any other seek takes effect at once, but no record is delivered until a transaction has
+///   committed its target ([`unsaved_start`](super::PartitionOffsets::unsaved_start)).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct TransactionMode {
     pub(super) progress: WorkProgress,

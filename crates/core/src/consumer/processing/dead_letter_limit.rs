@@ -1,4 +1,5 @@
-//! [`DeadLetterLimit`]: if every record fails, the records are not at fault.
+//! [`DeadLetterLimit`]: stops writing dead letters if every record fails, because the records are
+//! then not at fault.
 //!
 //! Suppose that a migration adds a required column. The database then rejects each row with a
 //! violated constraint, which looks exactly like a bad record. Without a limit, the whole topic

@@ -28,7 +28,7 @@ const DEAD_LETTER_BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// closed connection is over by then.
 const OUTAGE_PROBE_DELAY: Duration = Duration::from_secs(1);
 
-/// How long a probe still sees that every call has failed, if no further call ends.
+/// After a series of failed calls, probes keep reporting it for this long if no further call ends.
 const STREAK_QUIET_TIME: Duration = Duration::from_mins(1);
 
 /// What is to blame for the failure of a handler.
@@ -54,8 +54,9 @@ pub struct FailureHistory {
     attempts: u32,
     /// The most recent calls that have failed in a row because of an outage. They use no attempts.
     outages: u32,
-    /// When the last call began, and in which epoch.
+    /// When the last call began.
     called_at: Instant,
+    /// The epoch of the dead-letter limit at that time.
     limit_epoch: LimitEpoch,
     /// What a probe is told about the last failure. It has the time of the first one.
     incident: Option<Arc<Incident>>,
@@ -110,8 +111,8 @@ pub struct FailureRules {
 /// The rules for the failures of one run.
 #[derive(Debug)]
 pub struct FailurePolicy {
-    /// The caller asks it before each call, and tells it which successes show the end of an outage.
-    /// The policy tells it the rest.
+    /// The caller must check the breaker before each call, and tell it of the successes that show
+    /// the end of an outage. The policy reports calls and outages to it.
     pub breaker: CircuitBreaker,
     rules: FailureRules,
     limit: DeadLetterLimit,
@@ -188,8 +189,8 @@ impl FailurePolicy {
         }
 
         let reason = match &self.rules.dead_letter_topic {
-            // If the dead letters have a producer of their own, the whole input would otherwise end
-            // up in their topic.
+            // The handler's producer has ended, but the dead letters may use another one that still
+            // works. Without this case, the whole input would end up in the dead-letter topic.
             _ if origin == FailureOrigin::EndedProducer => "all other records would fail too",
             None => "the processor has no dead-letter topic",
             // A pattern can match the dead-letter topic. The record would then circle forever.
@@ -282,8 +283,9 @@ impl FailurePolicy {
                     now,
                 );
             }
-            // A restart would allow as many dead letters again. So this state must not fail a
-            // liveness probe.
+            // This failure counts as an outage only because the limit of dead letters is reached.
+            // The state must not fail a liveness probe, because a restart would allow as many dead
+            // letters again.
             FailureOrigin::Unknown | FailureOrigin::Record | FailureOrigin::EndedProducer => {
                 let reason = format!("{}. Most recently, {failure}", self.limit.explain());
                 self.limit.warn(&reason, now);
@@ -302,7 +304,7 @@ impl FailurePolicy {
         now + pause.min(OUTAGE_BACKOFF_MAX)
     }
 
-    /// Notes a failure that is no outage.
+    /// Notes a failure that is not an outage, and so may be the fault of the records.
     pub(super) fn note_blame(
         &mut self,
         history: &mut FailureHistory,
@@ -317,11 +319,14 @@ impl FailurePolicy {
             history.incident = None;
         }
 
-        // A slow handler or a quiet topic can take hours to reach the limit of dead letters, and a
-        // probe should not have to wait for that. So it sees failures that continue for ten seconds
-        // without a success. They fade after a quiet time, because a few bad records may have been
-        // the last ones in the topic. That time must outlast the next call, which may be as slow as
-        // this one.
+        // A slow handler or a quiet topic can take hours to reach the limit of dead letters, and
+        // probes should not have to wait for that. So they report an incident once failures have
+        // continued for ten seconds without a success. Until then, a delay of `Duration::MAX` keeps
+        // it invisible.
+        //
+        // The incident expires if no further call fails, because a few bad records may have been
+        // the last ones in the topic. It must outlast the next call, so we add the duration of this
+        // call to the quiet time.
         let since = self.failure_streak.as_ref().map_or(now, |streak| streak.report.since);
         let delay = if now >= since + WARNING_DELAY { Duration::ZERO } else { Duration::MAX };
         let expires_at = now + (now - history.called_at) + STREAK_QUIET_TIME;
@@ -346,9 +351,9 @@ impl FailurePolicy {
 
     /// Decides what follows after the dead letter of the record at this offset was not written.
     ///
-    /// Even a refusal that no retry can cure by itself is retried, because an operator can grant
-    /// the permission or raise the topic's limit. Ending the run would pass the record to the next
-    /// instance, which would end too.
+    /// Even an error that is not retriable is retried, because an operator can grant the permission
+    /// or raise the topic's size limit. Ending the run would only pass the record to the next
+    /// instance, which would fail in the same way.
     pub fn note_failed_write(
         &mut self,
         history: &mut FailureHistory,

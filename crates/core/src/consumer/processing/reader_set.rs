@@ -69,7 +69,8 @@ pub enum ReaderAction {
     Release(ReaderId),
 }
 
-/// Each deadline ends its phase.
+/// The progress of a partition towards its release. A phase with a `deadline` ends then at the
+/// latest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReaderPhase {
     Reading,
@@ -93,7 +94,8 @@ enum ReaderPhase {
 pub struct ReaderState<W> {
     /// The partition.
     pub partition: TopicPartition,
-    /// The owner's state of its records.
+    /// The state of the partition's records. It belongs to the owner of the [`ReaderSet`], such as
+    /// the batcher.
     pub work: W,
     phase: ReaderPhase,
     is_revoked: bool,
@@ -206,8 +208,8 @@ impl<W> ReaderSet<W> {
         self.commit_due_at = now;
     }
 
-    /// Ends the run because a poll has failed, unless the broker only could not read its log. The
-    /// consumer then fetches the offset again.
+    /// Ends the run because a poll has failed. The exception is a broker that could not read its
+    /// log: the consumer fetches that offset again, so the run continues.
     pub fn fail_poll(&mut self, error: Error, now: Instant) {
         if error.kind() == ErrorKind::Corrupt && error.is_retriable() {
             tracing::warn!(%error, "a fetch failed: the processor waits for the next one");
@@ -323,8 +325,9 @@ impl CommitFailure {
             (ErrorKind::UnknownTopic | ErrorKind::Closed, _) | (ErrorKind::CommitFailed, None) => {
                 Self::PartitionGone
             }
-            // These errors may concern only an earlier membership. If not, the member loses its
-            // partitions, or its poll fails.
+            // These errors may concern only an earlier membership, so a retry can succeed. If they
+            // concern the current one, the member soon loses its partitions or its poll fails, and
+            // that ends the retries.
             (ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed | ErrorKind::Fenced, _)
             | (_, Some(ErrorCode::GROUP_ID_NOT_FOUND)) => Self::Temporary,
             _ if error.is_retriable() => Self::Temporary,

@@ -94,9 +94,9 @@ impl CallLimits {
         usual.max(self.handler_timeout.unwrap_or_default() / 2)
     }
 
-    /// Returns the time after which a call that is still running counts as stuck. A
-    /// `handler_timeout` has two clocks, so even a handler that calls its dependency only once may
-    /// take twice that time.
+    /// Returns the time after which a call that is still running counts as stuck. `handler_timeout`
+    /// applies separately to the handler's own work and to each call to a dependency, so even a
+    /// handler that calls its dependency only once may take twice that time.
     fn stuck_after(self) -> Duration {
         self.max_poll_interval.max(self.handler_timeout.unwrap_or_default().saturating_mul(2))
     }
@@ -114,7 +114,7 @@ pub(crate) struct GroupContact {
     /// Whether the group has accepted the consumer. A consumer with assigned partitions needs no
     /// acceptance.
     pub(crate) is_member: bool,
-    /// When the first of the heartbeats was due that have no response.
+    /// When the oldest unanswered heartbeat was due.
     pub(crate) unanswered_since: Option<Instant>,
     pub(crate) failing_read: Option<FailingRead>,
 }
@@ -350,7 +350,8 @@ impl ProcessorWatch {
         let incident = Arc::new(incident);
         let incidents = &mut self.0.lock().incidents;
 
-        // The list grows only if it is full of incidents that are still open.
+        // When the list is full, first remove the incidents that have ended. Then reserve as much
+        // again as is still open, so that this search stays rare.
         if incidents.len() == incidents.capacity() {
             incidents.retain(|other| other.strong_count() > 0);
             incidents.reserve(incidents.len());
@@ -362,8 +363,8 @@ impl ProcessorWatch {
 
 /// The side of the driver and of the probes.
 impl ProcessorWatch {
-    /// Returns when the processor's task last ran. That replaces the end of the last poll for
-    /// max.poll.interval.ms. None outside of a run.
+    /// Returns when the processor's task last ran. For a processor, max.poll.interval.ms counts
+    /// from this time, and not from the end of the last poll. None outside of a run.
     pub(crate) fn ran_at(&self) -> Option<Instant> {
         match &self.0.lock().phase {
             RunPhase::Running(watched) => Some(watched.ran_at),
@@ -394,7 +395,8 @@ impl ProcessorWatch {
         let next_check_at = now + watched.limits.check_interval();
         state.next_check_at = next_check_at;
 
-        // This keeps the start of `Working` right even if the probes come rarely.
+        // Called only to update `working_since`, which would otherwise be accurate only to the time
+        // between two probes.
         state.status(now);
         let warning = state.take_warning(now);
         drop(state);
@@ -426,8 +428,8 @@ impl WatchState {
         let RunPhase::Running(watched) = &self.phase else { return None };
         let slow_after = watched.limits.slow_after();
 
-        // While the task stands still, all of its calls are slow. The one that blocks the thread is
-        // the one to name.
+        // While the task is stalled, all of its calls are slow. Warn about the stall instead, which
+        // names the call that blocks the thread.
         if now >= watched.ran_at + slow_after {
             if now < self.next_warnings.stall_at {
                 return None;
@@ -540,7 +542,7 @@ impl WatchState {
     }
 }
 
-/// The origin of the clock is the time at which the consumer was built.
+/// Reports `Starting` since the origin of the clock, which is when the consumer was built.
 fn starting(reason: &str) -> StatusReport {
     StatusReport {
         state: ProcessorState::Starting,

@@ -169,7 +169,8 @@ impl Acknowledgements {
         }
     }
 
-    /// Plans a renewal after half of the lock, if the record needs one.
+    /// Schedules a renewal for when half of the lock's duration has passed, if the record needs
+    /// one.
     pub(super) fn schedule_renewal(&mut self, record: &LockedRecord, lock: &mut RecordLock) {
         let is_needed =
             lock.stage != RecordStage::Acknowledged && lock.keep_until > lock.period.deadline();
@@ -240,6 +241,7 @@ impl Acknowledgements {
         match self.results.entry(partition.clone()).or_insert(Ok(())) {
             known @ Ok(()) => *known = Err(UnconfirmedOffsets { error, offsets: vec![failed] }),
             Err(UnconfirmedOffsets { offsets, .. }) => {
+                // Extend the last range if the new one follows it directly, or if the list is full.
                 let is_full = offsets.len() >= UNCONFIRMED_RANGES_MAX;
                 let joined = offsets
                     .pop_if(|last| is_full || last.end().checked_add(1) == Some(*failed.start()));

@@ -85,8 +85,9 @@ impl AcquiredBatches {
             }
 
             let Some(Ok(batch)) = batches.next() else { break };
-            // A damaged batch is rejected for good. One that only cannot be decoded here is
-            // released.
+            // A batch with a wrong checksum is rejected, so that it is never delivered again. An
+            // intact batch that this client cannot decode is released, because another client may
+            // be able to.
             let (kind, result) = if check_crcs && let Err(error) = batch.check_crc() {
                 (AcknowledgeType::Reject, Err(error))
             } else {
@@ -103,14 +104,15 @@ impl AcquiredBatches {
             }
         }
 
-        // The leader never delivers a gap again, so offsets in unreadable bytes must not count as
-        // gaps.
+        // Release the offsets in unreadable bytes. They must not be acknowledged as gaps, because
+        // the leader never delivers a gap again.
         if !batches.remaining().is_empty()
             && let Err(error) = AnyRecordBatch::parse(&mut batches.remaining().clone())
         {
             self.fail_to(i64::MAX, AcknowledgeType::Release, &error, &mut decoded);
         }
 
+        // The remaining locked offsets have no record, for example because of compaction.
         self.skip_to(i64::MAX, AcknowledgeType::Gap, &mut decoded);
         decoded
     }

@@ -47,7 +47,8 @@ pub(super) struct LockSource {
 /// The time for which a lock is certain to hold.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LockPeriod {
-    /// When the request was sent. The broker's lock has begun later.
+    /// When the request was sent. The broker's lock began later, so it also expires later than our
+    /// deadline.
     pub(super) began_at: Instant,
     pub(super) timeout: Duration,
 }
@@ -121,7 +122,7 @@ pub struct AcquiredRecord {
     /// 1 for the first delivery.
     pub delivery_count: i16,
     pub(super) source: Arc<LockSource>,
-    /// Taken after the lock of the `ShareBuffer`.
+    /// Lock order: the lock of the `ShareBuffer` first, then this one.
     pub(super) lock: Mutex<RecordLock>,
 }
 

@@ -115,10 +115,12 @@ impl ShareBuffer {
         if self.phase < SharePhase::Closing {
             self.phase = phase;
         }
+        // `push` releases the batches that are not wanted in the new phase.
         std::mem::take(&mut self.unread).into_iter().for_each(|batches| self.push(batches));
     }
 
-    /// Takes the batches for one poll. Only the first ones may exceed `max_records`.
+    /// Takes the batches for one poll, with at most `max_records` records. The first entry is taken
+    /// even if it has more. Batches whose locks have expired or were lost are dropped.
     pub(super) fn take_unread(&mut self, max_records: i64, now: Instant) -> Vec<AcquiredBatches> {
         let mut taken = Vec::new();
         let mut count = 0;

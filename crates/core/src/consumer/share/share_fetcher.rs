@@ -31,7 +31,8 @@ use crate::network::{ConnectionState, Lane, NodeStateChange, RequestFailure, Sta
 use crate::time::Instant;
 use crate::warnings::Activity;
 
-/// The lock timeout until a broker has named it: Kafka's group.share.min.record.lock.duration.ms.
+/// The lock timeout that we assume until a broker has reported the real one. It is the default of
+/// Kafka's group.share.min.record.lock.duration.ms.
 const ASSUMED_LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An acknowledgement with its result.
@@ -117,7 +118,8 @@ impl ShareFetcher {
         for session in self.sessions.values_mut() {
             unsendable
                 .extend(session.queue.extract_if(.., |one| one.lock_error(turn.now).is_some()));
-            // A commit must not wait for a silent broker that is no longer the leader.
+            // If an overdue request has acknowledgements whose locks are already lost, fail them
+            // now. A commit must not wait for a silent broker that is no longer the leader.
             if let Some(request) = &mut session.in_flight
                 && turn.now >= request.overdue_at
             {
@@ -269,6 +271,7 @@ fn handle_failure(
     }
 
     let is_transient = match &result {
+        // The session has survived the error, so send the acknowledgements again.
         Ok(code) if code.is_retriable() && session.is_open() && !ends_session(*code) => {
             session.advance(request.changes);
             session.acknowledge_retry.back_off(turn.client.backoff(), turn.now);
@@ -283,7 +286,8 @@ fn handle_failure(
         Err(_) => false,
     };
 
-    // A renewal that the broker does not support was never sent.
+    // If the broker does not support renewals, the request was never sent, so the session and its
+    // locks are still intact.
     let is_unsent = !is_fetch && matches!(result, Err(RequestFailure::UnsupportedVersion { .. }));
     let error = result.map_or_else(Error::from, Error::from_code);
     if !is_unsent {
@@ -464,7 +468,8 @@ impl RequestManager<ShareState> for ShareFetcher {
             Err(failure) => handle_failure(session, request, Err(failure), turn),
         }
 
-        // The engine reports the end of a connection before its last response.
+        // The engine reports the end of a connection before its last response, so handling that
+        // response may have reopened a session that `handle_node` had ended.
         if turn.client.network.state(lane) == ConnectionState::Disconnected
             && let Some(session) = self.sessions.get_mut(&lane.id)
         {
@@ -503,6 +508,7 @@ impl RequestManager<ShareState> for ShareFetcher {
     /// Closes the sessions. This waits for a silent broker only if there are acknowledgements for
     /// it, because closing the connection also releases its records.
     fn close(&mut self, turn: &mut ShareTurn<'_>) -> bool {
+        // The first call never completes, so that `poll` runs once more and closes the sessions.
         let was_closing = std::mem::replace(&mut self.is_closing, true);
         if !was_closing {
             return false;
@@ -520,11 +526,13 @@ impl RequestManager<ShareState> for ShareFetcher {
     }
 }
 
-/// The shortest wait of a fetch that delays other work.
+/// The smallest max wait of a fetch that is kept short because it delays acknowledgements or other
+/// brokers.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 
-/// What the application needs in this turn. Each fetch locks records, and each expired lock counts
-/// as a failed delivery.
+/// Decides in each turn which sessions may fetch. The consumer must not fetch more than the
+/// application needs, because each fetch locks records, and each expired lock counts as a failed
+/// delivery.
 #[derive(Debug)]
 struct FetchDemand<'a> {
     config: &'a ShareConfig,
@@ -568,7 +576,8 @@ impl<'a> FetchDemand<'a> {
         self.expected += self.config.consumer.max_poll_records;
     }
 
-    /// Whether the consumer may lock this many records ahead of the application's polls.
+    /// Whether the consumer may lock this many records ahead of the application's polls. It may if
+    /// the application can handle them within a third of the lock duration.
     fn may_hold(&self, records: i64) -> bool {
         self.config.acquire_mode == AcquireMode::BatchOptimized
             && self.pace.handles_within(records, self.lock_timeout / 3)
@@ -585,6 +594,8 @@ impl<'a> FetchDemand<'a> {
             return None;
         }
 
+        // A session has one request in flight, so acknowledgements for this broker would have to
+        // wait behind the fetch.
         let awaits_acknowledgements =
             (self.has_detached || !pace.is_waiting) && session.has_records_out();
         // One fetch ahead per poll: an application that stops polling must not lock more and more
@@ -601,14 +612,16 @@ impl<'a> FetchDemand<'a> {
         let wait = consumer.fetch_max_wait.min(self.lock_timeout / 10);
         // A wait that delays acknowledgements or other brokers begins short, and grows while there
         // are no records.
-        let growing = (now - pace.progressed_at).max(WAIT_MIN);
+        let growing_wait = (now - pace.progressed_at).max(WAIT_MIN);
 
+        // If the consumer may not hold a fetch from every broker at once, the brokers take turns,
+        // and share the wait.
         let takes_turns =
             self.brokers > 1 && !self.may_hold(consumer.max_poll_records * i64::from(self.brokers));
         if takes_turns {
-            Some((wait / self.brokers).min(growing))
+            Some((wait / self.brokers).min(growing_wait))
         } else if awaits_acknowledgements {
-            Some(wait.min(growing))
+            Some(wait.min(growing_wait))
         } else {
             Some(wait)
         }

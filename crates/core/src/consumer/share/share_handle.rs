@@ -175,8 +175,8 @@ impl ShareHandle {
         outcome
     }
 
-    /// Decodes about fetch.max.bytes, and leaves the rest unread. A small response can be huge
-    /// after decompression.
+    /// Decodes records of about fetch.max.bytes, and leaves the rest unread. The limit is needed
+    /// because a small response can be huge after decompression.
     fn decode(&self, unread: Vec<AcquiredBatches>, now: Instant) -> Vec<LockedRecord> {
         let mut records = Vec::new();
         let mut rests = Vec::<AcquiredBatches>::new();
@@ -309,6 +309,8 @@ impl ShareHandle {
     /// group. Gives up at `deadline`.
     pub fn close(&self, deadline: Instant) {
         publish(&self.buffer, |buffer| {
+            // First queue the acknowledgements that the application has made. The records that
+            // remain in `polled` have none, and are released.
             buffer.flush(None);
             buffer.released_by_close.extend_from_slice(&buffer.polled);
             buffer.flush(Some(AcknowledgeType::Release));

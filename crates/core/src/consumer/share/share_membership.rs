@@ -29,7 +29,8 @@ const JOINING: i32 = 0;
 const LEAVING: i32 = -1;
 
 /// The first pause between heartbeats after a new subscription. The coordinator needs a moment to
-/// initialize new partitions, so the pause doubles from here to its interval.
+/// initialize new partitions, so the pause starts short, and doubles until it reaches the
+/// coordinator's heartbeat interval.
 const FIRST_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a close waits to leave the group. It is short, because a member that fails to leave
@@ -97,6 +98,7 @@ impl ShareMembership {
 
     fn leave(&mut self, turn: &mut ShareTurn<'_>) {
         let Some(epoch) = self.epoch.take() else { return };
+        // A member that is still joining needs to leave only if its first heartbeat was sent.
         let mut may_be_member = epoch != JOINING;
         if let Some(heartbeat) = self.heartbeat.take() {
             may_be_member |= turn.client.asked_node(heartbeat).is_some();
@@ -199,9 +201,9 @@ impl ShareMembership {
         }
     }
 
-    /// The members of a share group can share a partition, so each of them gets one, once the
-    /// brokers have stored its start offset. If they cannot, the heartbeats still succeed, and an
-    /// empty assignment is the only sign.
+    /// Warns if the assignment stays empty. Members of a share group can share a partition, so
+    /// every member gets one as soon as the brokers have stored its start offset. If the brokers
+    /// cannot store it, the heartbeats still succeed, and an empty assignment is the only sign.
     fn report_empty_assignment(&mut self, turn: &mut ShareTurn<'_>) {
         // A missing topic has a warning of its own.
         let cluster = turn.client.metadata.cluster();
@@ -250,8 +252,8 @@ impl ShareMembership {
         });
     }
 
-    /// Reports topics that are refused or missing. They have no partitions that could return the
-    /// error.
+    /// Reports topics that are refused or missing as errors of the consumer, because such topics
+    /// have no assigned partition that could return the error.
     fn report_topic_errors(&mut self, turn: &ShareTurn<'_>) {
         let metadata = &turn.client.metadata;
         let version = metadata.version();

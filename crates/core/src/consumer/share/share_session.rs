@@ -51,7 +51,7 @@ pub(super) struct LastFetch {
     pub(super) token: Option<RequestToken>,
     /// `PollPace::deliveries` when it was sent.
     pub(super) deliveries: u64,
-    /// Whether it has got max.poll.records.
+    /// Whether it returned at least max.poll.records records.
     pub(super) was_full: bool,
 }
 
@@ -98,6 +98,7 @@ impl ShareSession {
         !self.wanted.is_empty()
     }
 
+    /// Whether the client still holds records from this broker, or acknowledgements for them.
     pub(super) fn has_records_out(&self) -> bool {
         self.sources.values().any(|source| source.strong_count() > 0)
     }
@@ -177,8 +178,9 @@ impl ShareSession {
         self.queue.drain(..count).collect()
     }
 
-    /// Whether a fetch can carry these acknowledgements. It adds their partitions to the session,
-    /// and may wait for records.
+    /// Whether a fetch can carry these acknowledgements. It cannot carry one for a partition that
+    /// is no longer wanted, because that would add the partition to the session again. Nor can it
+    /// carry a renewal, because a fetch may wait for records.
     pub(super) fn can_fetch_with(&self, acknowledgements: &[Acknowledgement]) -> bool {
         acknowledgements
             .iter()

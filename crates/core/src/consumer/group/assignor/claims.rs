@@ -21,7 +21,8 @@ pub(super) struct Claims {
 const NO_GENERATION: i32 = -1;
 
 impl Claims {
-    /// Compares the claims of all members in this order. The newer generation wins.
+    /// Compares the members' claims, visiting the members in `order`. If two members claim a
+    /// partition, the one with the newer generation wins.
     pub(super) fn new(members: &[GroupMember], order: &[usize], topics: &AssignableTopics) -> Self {
         let mut owned = vec![BTreeSet::new(); members.len()];
         let mut disputed = BTreeSet::new();
@@ -110,8 +111,8 @@ impl<'a> RackMatch<'a> {
         });
     }
 
-    /// The first member, starting at index `start` and continuing from the beginning, in whose rack
-    /// the partition has a replica.
+    /// Searches `members` for one in whose rack the partition has a replica, and returns its place
+    /// in that list. The search begins at place `start` and wraps around.
     pub(super) fn next_near(
         &self,
         partition: &TopicPartition,

@@ -20,11 +20,13 @@ fn partition_hash(partition: &TopicPartition) -> i32 {
 /// The bucket of a key in a table that has had at most `most_keys` keys. Keys in the same bucket
 /// are iterated in the order of insertion.
 fn bucket(hash: i32, most_keys: usize) -> usize {
+    // Java doubles the table when it is more than three quarters full.
     let mut table = TABLE_MIN;
     while most_keys > table / 4 * 3 {
         table *= 2;
     }
 
+    // Like `HashMap.hash`, mix the high bits into the low ones that select the bucket.
     let hash = hash.cast_unsigned();
     (hash ^ (hash >> 16)) as usize & (table - 1)
 }

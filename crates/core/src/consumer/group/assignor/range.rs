@@ -30,6 +30,7 @@ pub(super) fn assign(
     });
     let mut shares: Vec<TopicShares<'_>> = shares.collect();
 
+    // First assign the partitions whose racks match, and then the rest regardless of racks.
     let mut assigned = vec![Vec::new(); members.len()];
     if shares.iter().any(|topic| topic.racks_matter) {
         match_racks(&mut shares, &mut assigned);

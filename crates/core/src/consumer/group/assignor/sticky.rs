@@ -18,7 +18,8 @@ const REBALANCES_MAX: usize = 8;
 pub(super) struct StickyAssignment {
     /// The partitions of each member.
     pub(super) assigned: Vec<Vec<TopicPartition>>,
-    /// The partitions with a new owner. `None` if they were not determined.
+    /// The partitions with a new owner. `None` if the algorithm does not track them, in which case
+    /// `moved_from` computes them.
     transferred: Option<BTreeSet<TopicPartition>>,
 }
 
@@ -142,7 +143,8 @@ struct EqualShares<'a> {
     /// How many more members may get `max_share`.
     larger_shares: usize,
     assigned: Vec<Vec<TopicPartition>>,
-    /// Partitions that a member must release, unless they are assigned to it again.
+    /// Partitions that a member must release unless they are assigned to it again, with that
+    /// member's index.
     given_up: BTreeMap<TopicPartition, usize>,
     transferred: BTreeSet<TopicPartition>,
     /// The members with fewer than `min_share` partitions.
@@ -186,6 +188,9 @@ impl<'a> EqualShares<'a> {
             near.retain(|partition| !self.claims.disputed.contains(partition));
             near.sort_by(|a, b| (a.partition, &a.topic).cmp(&(b.partition, &b.topic)));
 
+            // Kafka's three cases: a member below the minimum keeps all its partitions, a member
+            // with enough keeps the larger share while those are available, and any other keeps the
+            // minimum.
             let kept = if near.len() < self.min_share {
                 self.below_min.push(member);
                 near.len()

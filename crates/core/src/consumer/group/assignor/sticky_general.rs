@@ -49,6 +49,8 @@ pub(super) fn assign(
     }
 
     balancer.set_fixed_aside();
+    // As in Kafka, first try to balance with only the newly assigned partitions, so that members
+    // keep the ones that they had.
     let mut movements = PartitionMovements::default();
     if !gave_up_owned {
         balancer.balance(&unassigned, &earlier, &mut movements);
@@ -166,10 +168,13 @@ impl<'a> Balancer<'a> {
         });
     }
 
-    /// All partitions, sorted by the number of members that have subscribed to their topic.
+    /// All partitions, beginning with those whose topic has the fewest subscribers.
     fn partitions_by_choice(&self) -> Vec<TopicPartition> {
-        let mut topics: Vec<_> =
-            self.candidates.iter().map(|(topic, of)| (of.len(), *topic)).collect();
+        let mut topics: Vec<_> = self
+            .candidates
+            .iter()
+            .map(|(topic, subscribers)| (subscribers.len(), *topic))
+            .collect();
         topics.sort_unstable();
         topics.into_iter().flat_map(|(_, topic)| self.topics.partitions_of(topic)).collect()
     }
@@ -244,6 +249,7 @@ impl<'a> Balancer<'a> {
                     continue;
                 };
 
+                // Prefer an earlier owner to the smallest member, to keep the assignment sticky.
                 let improves = |from: usize, to: usize| self.size(from) > self.size(to) + 1;
                 let earlier = earlier.get(partition).copied();
                 let earlier = earlier.filter(|other| {
@@ -253,6 +259,8 @@ impl<'a> Balancer<'a> {
                     || self.smallest(partition, |_| true).filter(|other| improves(owner, *other));
                 let Some(target) = earlier.or_else(smallest) else { continue };
 
+                // If a partition of this topic has moved the opposite way, move that one back
+                // instead.
                 let substitute = movements.partition_to_move(partition, owner, target);
                 let (moved, from) = match self.owners.get(&substitute).copied() {
                     Some(from) if improves(from, target) => (substitute, from),

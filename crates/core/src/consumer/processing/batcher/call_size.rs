@@ -7,14 +7,14 @@
 //! After a real outage, the size has shrunk to one record, and is back at 5,000 after 13 calls.
 //!
 //! If the size is the cause, doubling it fails again, and each such failure costs the database's
-//! whole timeout. So a size that fails right after it was doubled returns at once to the size that
-//! has worked, and stays there for more and more calls before the next try.
+//! whole timeout. So if a call fails right after a doubling, the size returns at once to the one
+//! that has worked. The next doubling then needs 4 successful calls, and after another such
+//! failure 16.
 
 /// The size is halved at this many failures in a row, and at each further one. A single failure is
 /// usually just a closed connection.
 const FAILURES_TO_HALVE: u32 = 3;
-/// Each failed try of a larger size multiplies the successes before the next try by this, up to the
-/// maximum.
+/// Each failed doubling multiplies `patience` by this factor, up to `PATIENCE_MAX`.
 const PATIENCE_FACTOR: u32 = 4;
 const PATIENCE_MAX: u32 = 16;
 
@@ -25,9 +25,9 @@ pub(super) struct CallSize {
     failures_in_a_row: u32,
     /// The size before the last doubling, until a larger call has ended.
     proven: Option<usize>,
-    /// The calls at the limit that have succeeded in a row, and how many of them the next doubling
-    /// needs.
+    /// The calls at the limit that have succeeded in a row.
     successes: u32,
+    /// The number of such successes that the next doubling needs.
     patience: u32,
 }
 
@@ -67,8 +67,9 @@ impl CallSize {
         }
     }
 
-    /// Notes that a call with this many records has failed without blaming one. A timeout points to
-    /// the size, so it needs no repetition.
+    /// Notes that a call with `len` records has failed without blaming a record. A timeout suggests
+    /// that the call was too large, so it halves the size at once, without waiting for
+    /// `FAILURES_TO_HALVE` failures.
     pub(super) fn note_outage(&mut self, len: usize, is_timeout: bool) {
         self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         self.successes = 0;

@@ -269,7 +269,8 @@ impl<P: PolledRecords> Batcher<P> {
 
         match end_of_poll {
             None => self.polled = Some((reader, polled)),
-            // The drain finishes the records before the error, so the commit shows its offset.
+            // Stopping drains the partition. That finishes the records before the error, so the
+            // last commit stops at the record that has failed.
             Some(Err(error)) => self.readers.stop(Err(error), now),
             // Transaction markers need no work, but a commit may pass them only together with the
             // records before them.
@@ -431,9 +432,10 @@ impl<P: PolledRecords> Batcher<P> {
             self.policy.note_blame(&mut batch.failures, &error, now);
             batch.retry_at = Some(now);
 
-            // A named record is not condemned at once, but gets a call of its own after the records
-            // before it. So the finished records remain a prefix, and a handler that names the
-            // wrong record, or one that only conflicts with its neighbour, loses nothing.
+            // A record that the handler has blamed does not become a dead letter at once, but gets
+            // a call of its own after the records before it. So the finished records remain a
+            // prefix. And no record is lost if the handler blames the wrong one, or one that only
+            // conflicts with its neighbour.
             if let Some(index) = bad_index {
                 self.split_front(index + 1);
                 self.split_front(index);
@@ -458,9 +460,10 @@ impl<P: PolledRecords> Batcher<P> {
             );
         }
 
-        // Put the records back, or each halving would leave a fragment that needs a small call
-        // after the outage. A single record stays alone, because it may have used attempts, which
-        // no other record must inherit.
+        // Join the shortened call's records with the rest of their batch again. Otherwise each
+        // halving would leave a fragment that needs a small call of its own after the outage. A
+        // single record stays alone, because it may have used up attempts, which other records must
+        // not inherit.
         if was_shortened
             && len > 1
             && let Some(rest) = self.closed.remove(1)
@@ -575,8 +578,8 @@ impl<P: PolledRecords> Batcher<P> {
         self.actions.pop_front()
     }
 
-    /// Returns when the next turn is due. It leaves out a call that is due already, which the
-    /// caller may have a reason to hold back.
+    /// Returns when the next turn is due. A call that is already due does not count, because the
+    /// caller may be holding it back on purpose, and would then spin.
     pub fn next_timeout(&self, now: Instant) -> Instant {
         let call_at = self.next_call_at();
         if call_at > now {

@@ -37,8 +37,8 @@ pub trait PolledRecords {
     fn size_of(record: &Self::Record) -> usize;
 }
 
-/// One or more neighbouring records of a batch that come from the same poll. Keeping the books for
-/// each of these, and not for each record, is what makes a batch cheap.
+/// One or more consecutive records of a batch that come from the same poll. Positions are tracked
+/// per part and not per record, which keeps batches cheap.
 #[derive(Clone, Copy)]
 pub(super) struct PollPart<Position> {
     pub(super) reader: ReaderId,
@@ -104,8 +104,8 @@ impl<P: PolledRecords> PendingBatch<P> {
         }
     }
 
-    /// Keeps the records before this index and the failures, and returns the other records. Neither
-    /// piece may be empty.
+    /// Splits the batch, and returns the records from index `middle` on. The history of failures
+    /// stays with the first piece. Neither piece may be empty.
     pub(super) fn split_off(&mut self, middle: usize) -> Self {
         let records = self.records.split_off(middle);
         let mut second =
@@ -139,8 +139,8 @@ impl<P: PolledRecords> PendingBatch<P> {
         self.parts.append(&mut rest.parts);
     }
 
-    /// Removes the records of a partition. No call may have the batch, unless it has none of these
-    /// records.
+    /// Removes the records of a partition. This must not be called while a running call has any of
+    /// those records.
     pub(super) fn remove_reader(&mut self, reader: ReaderId) {
         if self.parts.iter().all(|part| part.reader != reader) {
             return;
