@@ -80,7 +80,8 @@ impl<C> CallQueue<C> {
         (Arc::clone(&queue), CallReceiver(queue))
     }
 
-    /// Queues a call, and wakes the driver. `build` returns None if it has completed the slot.
+    /// Queues a call, and wakes the driver. `build` makes the call from the slot for its result. It
+    /// returns `None` if it has completed the slot itself, so that there is nothing to queue.
     ///
     /// `build` runs under the queue's lock, so the manager gets the calls in the order in which
     /// they were built.

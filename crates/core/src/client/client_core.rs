@@ -244,9 +244,13 @@ impl ClientCore {
     /// After an authentication failure: fails the manager's submitted requests that no other broker
     /// can answer.
     pub(crate) fn fail_unauthenticated(&mut self, change: &NodeStateChange) {
-        let of_all = self.network.authentication_failure_of_all_nodes(change);
-        let is_everywhere = of_all.is_some();
-        let Some(failure) = of_all.or_else(|| change.authentication_failure()) else { return };
+        // If no broker accepts the client, every request fails. Otherwise only those for this node
+        // do.
+        let failure_of_all = self.network.authentication_failure_of_all_nodes(change);
+        let is_everywhere = failure_of_all.is_some();
+        let Some(failure) = failure_of_all.or_else(|| change.authentication_failure()) else {
+            return;
+        };
 
         let is_affected = |token: RequestToken, target: &Target| {
             let node = match target {
@@ -339,8 +343,10 @@ impl ClientCore {
                 Some(found) => Err(found.error_code),
                 None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
             },
-            // Another lookup would fail at once too, so the driver would never leave its turn. A
-            // controller's listener causes this.
+            // The broker does not offer FindCoordinator, as on a controller's listener, or the
+            // request cannot be encoded. Another lookup would fail at once too, and the driver
+            // would loop forever within one turn. So the requests that wait for this coordinator
+            // fail.
             Err(
                 failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_)),
             ) => {

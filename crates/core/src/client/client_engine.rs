@@ -206,7 +206,8 @@ impl<S: Send> Engine for ClientEngine<S> {
             return;
         }
 
-        // All values of this turn are recorded at this time.
+        // Set the clock of the metrics, so that all values of this turn are recorded with this
+        // time.
         drop(self.handle.metrics().at(now));
         self.handle.timeouts().wake_due(now);
 

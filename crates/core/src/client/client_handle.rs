@@ -156,7 +156,7 @@ impl CallerTimeouts {
         waiting.last_number += 1;
         let key = TimeoutKey { deadline, number: waiting.last_number };
         waiting.callers.insert(key, Arc::clone(&caller));
-        let is_first = self.note_next(&waiting);
+        let is_first = self.update_next_at(&waiting);
         drop(waiting);
 
         if is_first {
@@ -167,8 +167,8 @@ impl CallerTimeouts {
         CallerTimeout { timeouts: Arc::clone(self), key, caller }
     }
 
-    /// Returns true if the first deadline is earlier than before.
-    fn note_next(&self, waiting: &Waiting) -> bool {
+    /// Stores the first deadline in `next_at`. Returns true if it is earlier than before.
+    fn update_next_at(&self, waiting: &Waiting) -> bool {
         let next =
             waiting.callers.first_key_value().map_or(Instant::FAR_FUTURE, |(key, _)| key.deadline);
         next.as_nanos() < self.next_at.swap(next.as_nanos(), Ordering::AcqRel)
@@ -188,7 +188,7 @@ impl CallerTimeouts {
         let mut waiting = self.waiting.lock();
         let later = waiting.callers.split_off(&TimeoutKey { deadline: now, number: u64::MAX });
         let due = std::mem::replace(&mut waiting.callers, later);
-        self.note_next(&waiting);
+        self.update_next_at(&waiting);
         drop(waiting);
 
         due.into_values().for_each(|caller| caller.wake());

@@ -39,8 +39,9 @@ enum Lookup {
 pub(super) struct Coordinators {
     lookups: BTreeMap<CoordinatorKey, Lookup>,
     any_wanted: bool,
-    /// The lookups that keep failing. A streak outlasts its request, which ends at the deadline of
-    /// the request that needs the coordinator.
+    /// The lookups that keep failing. One FindCoordinator request ends at the deadline of the
+    /// request that needs the coordinator, so the failures are counted here, across several of
+    /// them.
     streaks: BTreeMap<CoordinatorKey, FailureStreak>,
     /// The brokers that have named a coordinator that does not work.
     stale_sources: BTreeSet<NodeId>,
@@ -49,8 +50,8 @@ pub(super) struct Coordinators {
 }
 
 impl Coordinators {
-    /// Returns the coordinator. If it is unknown, or was found longer ago than `max_age` says for
-    /// it, starts a lookup and returns `None`.
+    /// Returns the coordinator. If it is unknown, or if its lookup is older than
+    /// `max_age(coordinator)`, starts a new lookup and returns `None`.
     pub(super) fn find(
         &mut self,
         key: &CoordinatorKey,
@@ -62,6 +63,8 @@ impl Coordinators {
             Some(Lookup::Found { node, at, .. }) if now < *at + max_age(*node) => {
                 return Some(*node);
             }
+            // Such a short `max_age` means that the coordinator is unresponsive. The broker that
+            // named it may lag behind, so the next lookup should ask another one.
             Some(Lookup::Found { node, source, .. })
                 if max_age(*node) <= UNRESPONSIVE_LOOKUP_INTERVAL =>
             {

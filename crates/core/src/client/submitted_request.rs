@@ -49,8 +49,8 @@ pub struct UnsentRequest {
 }
 
 impl UnsentRequest {
-    /// Creates a request that is sent once. It fails at `deadline` if no broker was available. It
-    /// may be repeated if it changes nothing.
+    /// Creates a request without `retries_lost`. It fails at `deadline` if no broker was available.
+    /// `may_repeat` is set if its API is read-only.
     pub fn new(request: impl OutboundRequest + Sync + 'static, deadline: Instant) -> Self {
         let request = SharedRequest(Arc::new(request));
         let may_repeat = is_read_only(request.api_key());

@@ -145,8 +145,8 @@ impl TelemetryManager {
         match self.phase {
             TelemetryPhase::SubscribeAt(at) | TelemetryPhase::CollectAt(at) if turn.now < at => at,
             TelemetryPhase::Ended => Instant::FAR_FUTURE,
-            // A close may begin at the end of this turn, and a throttled connection causes no
-            // event.
+            // Poll again soon, because no event may come: a close may begin at the end of this
+            // turn, and the end of a connection's throttle time is not reported to managers.
             _ => self.close_at.unwrap_or(turn.now + CLOSE_TIMEOUT),
         }
     }
@@ -279,9 +279,13 @@ impl CollectionJob {
         if self.subscription.delta_temporality && metric.kind == MetricKind::Counter {
             let key = (name, metric.labels.clone());
             let total = metric.value;
-            // The counters of a topic start again after a long pause.
-            metric.value -=
-                self.pushed.values.get(&key).filter(|pushed| **pushed <= total).unwrap_or(&0.0);
+            // The counters of a topic restart at zero after a long pause. A total below the pushed
+            // one shows that, and is then the delta itself.
+            if let Some(&pushed) = self.pushed.values.get(&key)
+                && pushed <= total
+            {
+                metric.value -= pushed;
+            }
             self.totals.values.insert(key, total);
         }
 
@@ -309,9 +313,9 @@ impl Job for CollectionJob {
 
         // The broker lists the codecs in the order of its preference. Use the first one that works.
         let compressed = self.subscription.accepted_compression_types.iter().find_map(|id| {
+            let codec = Compression::from_id((*id).into()).ok()?;
             let mut compressed = Vec::new();
-            compress(Compression::from_id((*id).into()).ok()?, None, &payload, &mut compressed)
-                .ok()?;
+            compress(codec, None, &payload, &mut compressed).ok()?;
             Some((*id, compressed))
         });
         let (compression_type, payload) = compressed.unwrap_or((0, payload));

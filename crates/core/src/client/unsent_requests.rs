@@ -47,7 +47,7 @@ pub(super) struct UnsentRequests {
     pub(super) backoff: RetryBackoff,
     /// In the order of submission. The managers limit their number.
     requests: BTreeMap<RequestToken, SubmittedRequest>,
-    /// The request that each attempt belongs to.
+    /// Maps the token of each attempt in flight to the token of its submitted request.
     attempts: BTreeMap<RequestToken, RequestToken>,
     /// At most one for each submitted request.
     ended: VecDeque<Completion>,
@@ -431,8 +431,9 @@ pub(super) fn wait_reason_of(
         .or_else(|| metadata.last_failure().cloned())
 }
 
-/// Reports a new error of a request that nothing else would report. A request with a deadline ends
-/// with its last error instead, and its manager either returns that or reports it.
+/// Warns of a new error of a coordinator lookup or of a request without a deadline, because nothing
+/// else would report it. A request with a deadline needs no warning here: it fails with its last
+/// error, which its manager returns or reports.
 fn report_error(
     submitted: &mut SubmittedRequest,
     coordinators: &mut Coordinators,
@@ -496,7 +497,8 @@ fn route(
     submitted.attempts.next_node(network, |_| false, now).map_or_else(Route::Wait, Route::To)
 }
 
-/// Looks up the coordinator again while a request waits for it. Returns when to do that next.
+/// While a request waits for a coordinator, looks that coordinator up again from time to time, to
+/// notice if it has moved. Returns when to check next.
 ///
 /// # Errors
 /// The broker that has the request, if it is no longer the coordinator.
@@ -531,6 +533,7 @@ fn demand_route(submitted: &mut SubmittedRequest, metadata: &mut Metadata, now: 
     }
     submitted.unroutable_at = Some(version);
 
+    // Before the first response, the metadata is empty, so a missing target is not an error.
     if version > 0 {
         submitted.last_error = Some(submitted.target.missing_in(metadata.cluster()).into());
         submitted.has_new_error = true;
