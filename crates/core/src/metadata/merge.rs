@@ -172,7 +172,8 @@ impl Merge<'_> {
         ReportedNodes { nodes, same_nodes }
     }
 
-    /// The shared string of the topic name. `None` if the client does not use the topic.
+    /// Returns the topic name as an `Arc` that the client already has, if possible. `None` if the
+    /// client does not use the topic.
     fn intern(&self, name: &str) -> Option<Arc<str>> {
         match self.wanted {
             Some(wanted) => wanted.entry(name).map(|(name, _)| Arc::clone(name)),
@@ -182,9 +183,9 @@ impl Merge<'_> {
         }
     }
 
-    /// Removes the topics that the client no longer uses. If it wants all topics: those that are
-    /// missing in the response. Does nothing after a response for some topics only, so that it does
-    /// not have to check all topics.
+    /// Removes the topics that the client no longer uses or, if it wants all topics, those that the
+    /// response lacks. This is skipped after a partial request, so that a response for a few topics
+    /// does not cost a pass over all of them.
     fn drop_unwanted(&mut self, response: &MetadataResponse, merged: &mut Merged) {
         if self.partial {
             return;
@@ -272,10 +273,10 @@ impl Merge<'_> {
 
         if let Some(known) = cached
             && !has_shrunk
-            && self.is_known(known, response, &merged.cluster)
+            && self.is_unchanged(known, response, &merged.cluster)
         {
-            // Insert it also if it is unchanged: this clears an earlier authorization or name
-            // error.
+            // Insert the topic although it is unchanged, because that clears an earlier
+            // authorization or name error.
             return merged.cluster.insert_topic(Arc::clone(known));
         }
 
@@ -314,6 +315,8 @@ impl Merge<'_> {
         let mut ask_again = None;
         for partition in &response.partitions {
             let Ok(index) = usize::try_from(partition.partition_index) else { continue };
+            // The number of partitions that this id adds beyond those that we expect. For example,
+            // id 9 in a response with 3 partitions of a new topic adds 7.
             let gap = index.saturating_sub(expected.saturating_sub(1).max(partitions.len()));
             if gap > *gaps_left {
                 tracing::warn!(
@@ -351,13 +354,13 @@ impl Merge<'_> {
 
     /// Whether the response equals the known metadata of a topic, and no further refresh is needed.
     /// Then nothing is copied.
-    fn is_known(
+    fn is_unchanged(
         &self,
         known: &TopicInfo,
         response: &MetadataResponseTopic,
         cluster: &Cluster,
     ) -> bool {
-        let is_known = |response: &MetadataResponsePartition| {
+        let is_partition_unchanged = |response: &MetadataResponsePartition| {
             known.partition(response.partition_index).is_some_and(|known| {
                 known.leader == Some(response.leader_id)
                     && cluster.node(response.leader_id).is_some()
@@ -373,10 +376,11 @@ impl Merge<'_> {
             && (response.topic_id.is_zero() || response.topic_id == known.id)
             && response.is_internal == known.is_internal
             && self.clock(&known.name).is_none_or(|clock| known.is_used_at(clock))
-            && response.partitions.iter().all(is_known)
+            && response.partitions.iter().all(is_partition_unchanged)
     }
 
-    /// The time of the topic's last use. `None` if all topics are requested.
+    /// The shared cell that holds the time of the topic's last use, on which its expiry depends.
+    /// `None` if all topics are requested.
     fn clock(&self, topic: &str) -> Option<&Arc<AtomicU64>> {
         self.wanted?.entry(topic).map(|(_, clock)| clock)
     }
@@ -387,6 +391,8 @@ impl Merge<'_> {
         reliable.then_some(response.leader_epoch)
     }
 
+    /// Puts the topic into the new snapshot. If nothing in it has changed, the cached `Arc` is
+    /// reused.
     fn keep_or_replace(
         &self,
         cached: Option<&Arc<TopicInfo>>,
@@ -403,8 +409,8 @@ impl Merge<'_> {
             old.says_the_same(&topic) && clock.is_none_or(|clock| old.is_used_at(clock))
         });
         if let Some(same) = same {
-            // Insert it also if it is unchanged: this clears an earlier authorization or name
-            // error.
+            // Insert the topic although it is unchanged, because that clears an earlier
+            // authorization or name error.
             merged.cluster.insert_topic(Arc::clone(same));
             return;
         }

@@ -223,9 +223,9 @@ impl Metadata {
         self.view.version
     }
 
-    /// Requests the topics with a leader for which `is_unresponsive` returns true, without backoff,
-    /// because they may have new leaders. Does nothing if a request is already in progress. Returns
-    /// false if no such broker leads a partition.
+    /// Requests metadata for the topics that have an unresponsive leader, because they may have new
+    /// leaders. The request skips the backoff, and is left out if another one is in flight. Returns
+    /// false if no unresponsive broker leads a partition.
     pub(crate) fn ask_about_leaders(&mut self, is_unresponsive: impl Fn(NodeId) -> bool) -> bool {
         let mut has_unresponsive_leader = false;
         let cluster = Arc::clone(&self.view.cluster);
@@ -284,8 +284,8 @@ impl Metadata {
         }
     }
 
-    /// When the next request is due, possibly in the past. [`Instant::FAR_FUTURE`] while a response
-    /// is pending that decides this.
+    /// When the next request is due, possibly in the past. [`Instant::FAR_FUTURE`] while the client
+    /// must first wait for the response to a request in flight.
     pub fn next_update_at(&self) -> Instant {
         if self.view.closed { Instant::FAR_FUTURE } else { self.refresh.next_at(&self.wanted) }
     }
@@ -319,13 +319,14 @@ impl Metadata {
             MetadataTopics::Wanted => Some(names),
             MetadataTopics::All => None,
         };
-        let planned = self.planned(names, false, reason, now);
+        let is_partial = false;
+        let planned = self.plan_request(names, is_partial, reason, now);
         PlannedRequest { expects_change: self.refresh.take_expects_change(), ..planned }
     }
 
     fn plan_partial(&mut self, now: Instant) -> Option<PlannedRequest> {
-        // Report new topics first, because they are the reason for sending the request without
-        // backoff.
+        // A request reports only one reason. Prefer `NewTopic`, because a new topic is why the
+        // request is sent without backoff.
         let has_fresh = self.wanted.has_fresh();
         let reasons = self.wanted.topics_to_request().map(|(_, reason)| reason);
         let reason =
@@ -351,10 +352,11 @@ impl Metadata {
     ) -> PlannedRequest {
         self.wanted.mark_in_flight(&names);
         self.refresh.begin_partial();
-        self.planned(Some(names), true, reason, now)
+        let is_partial = true;
+        self.plan_request(Some(names), is_partial, reason, now)
     }
 
-    fn planned(
+    fn plan_request(
         &self,
         names: Option<Vec<Arc<str>>>,
         partial: bool,
@@ -578,8 +580,9 @@ impl Metadata {
         self.publish();
     }
 
-    /// Stores that a broker is silent, unless its failure is known. This does not count as a failed
-    /// connection, because a login can take a while.
+    /// Stores the silence of a broker as the last failure, unless a connection error is already
+    /// known for its address. Silence does not count as a failed connection, because a login can
+    /// take a while.
     fn note_silence(&mut self, advertised_address: &str, address: &str) {
         if !self.view.connection_failures.contains_key(advertised_address) {
             // The text has no duration: it is read much later, when a wait ends, and that error has
@@ -721,8 +724,9 @@ impl Metadata {
         true
     }
 
-    /// Handles a leader epoch from another response. If it is newer, the cached leader is outdated:
-    /// removes it, requests a refresh, and returns true.
+    /// Handles a leader epoch from a response other than Metadata. If the epoch is newer than the
+    /// cached one, the cached leader is outdated. The function then removes that leader, requests a
+    /// refresh, and returns true.
     pub fn last_seen_epoch_newer(&mut self, topic: &str, partition: i32, epoch: i32) -> bool {
         let known =
             self.view.cluster.partition(topic, partition).and_then(|known| known.leader_epoch);

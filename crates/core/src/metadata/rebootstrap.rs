@@ -150,8 +150,8 @@ impl Metadata {
         }
     }
 
-    /// Checks the cluster id of a response. The handshake does not check a connection from before
-    /// the first metadata.
+    /// Checks the cluster id of a response. The handshake checks it too, but cannot do so for a
+    /// connection that was opened before the client knew its cluster.
     ///
     /// # Errors
     /// Why the response must not be used.

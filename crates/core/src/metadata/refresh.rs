@@ -103,7 +103,7 @@ impl fmt::Display for RefreshReason {
 pub struct PlannedRequest {
     /// What to send.
     pub request: MetadataRequest,
-    /// The response completes all calls of `request_update` up to this version.
+    /// The response satisfies all refreshes that were requested up to this version of the schedule.
     pub request_version: u64,
     /// Whether the request contains only new topics. It then does not change the age of the
     /// complete view (KIP-526).

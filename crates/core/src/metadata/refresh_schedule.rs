@@ -108,7 +108,8 @@ impl RefreshSchedule {
         std::mem::take(&mut self.expects_change)
     }
 
-    /// Whether the last response had no change. The early requests for a new topic do not count.
+    /// Whether the last response changed nothing. The quick retries for a new topic
+    /// ([`NEW_TOPIC_BACKOFFS`]) do not count.
     pub(super) fn is_without_progress(&self) -> bool {
         self.equivalent > 0
     }
@@ -229,20 +230,20 @@ impl RefreshSchedule {
 
     /// Starts the backoff before the next request.
     pub(super) fn start_backoff(&mut self, now: Instant) {
-        // Requests about an unresponsive leader follow each other without a backoff. They must not
-        // postpone a full refresh forever (behaviour metadata_71).
+        // Partial requests about an unresponsive leader follow each other closely. If each one
+        // restarted the backoff, a waiting full refresh would never be due (behaviour metadata_71).
         let is_full_waiting =
             !self.full_in_flight && (self.needed.is_some() || now >= self.expires_at());
         if self.was_partial && is_full_waiting {
             return;
         }
 
-        let failed = self.backoff_after(self.failures.saturating_sub(1));
-        let idle = match self.equivalent {
+        let after_failures = self.backoff_after(self.failures.saturating_sub(1));
+        let after_unchanged_responses = match self.equivalent {
             0 => Duration::ZERO,
             n => self.backoff_after(n - 1),
         };
-        self.not_before = now + failed.max(idle);
+        self.not_before = now + after_failures.max(after_unchanged_responses);
     }
 
     /// The backoff after `attempts` consecutive failures.

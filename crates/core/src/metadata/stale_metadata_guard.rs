@@ -93,8 +93,9 @@ pub(super) struct Confirmation {
 }
 
 impl Confirmation {
-    /// Counts a response. Returns whether there are `responses_min` of them. A broker that lags
-    /// behind cannot confirm itself.
+    /// Counts a response, and returns whether the change is confirmed. That takes `responses_min`
+    /// responses, from at least two brokers, because a lagging broker would repeat its answer. One
+    /// broker is enough if the cluster has no other, or after [`SECOND_BROKER_TIMEOUT`].
     pub(super) fn confirm(&mut self, source: ResponseSource, responses_min: u32) -> bool {
         self.responses = self.responses.saturating_add(1);
         let began_at = *self.began_at.get_or_insert(source.at);
@@ -148,8 +149,8 @@ impl FormerTopicIds {
         ids.truncate(IDS_MAX);
     }
 
-    /// Counts a response with this id. Returns whether to ignore it. A single broker cannot lag
-    /// behind others.
+    /// Counts a response that reports `id` for a topic whose id in the view is `known`. Returns
+    /// true if the topic in the response must be ignored until further responses confirm the id.
     pub(super) fn awaits_confirmation(
         &mut self,
         name: &Arc<str>,
@@ -160,6 +161,8 @@ impl FormerTopicIds {
         let former = self.ids.get(name).map_or(&[][..], Vec::as_slice);
         let is_former = former.contains(&id);
         let is_plausible = match known {
+            // An id that we have never seen needs no confirmation if the view has none, or if the
+            // cluster has only one broker, which cannot lag behind others.
             Some(known) => id == known || !is_former && (known.is_zero() || source.brokers < 2),
             // The topic has left the view. It may return with its last id.
             None => !is_former || former.first() == Some(&id),
@@ -191,9 +194,11 @@ impl FormerTopicIds {
         self.has_unknown_topic_error = true;
     }
 
-    /// Ends the handling of a response.
+    /// Called after each response. Forgets the unknown-topic error once no id awaits confirmation.
     pub(super) fn end_response(&mut self) {
-        self.has_unknown_topic_error &= !self.responses.is_empty();
+        if self.responses.is_empty() {
+            self.has_unknown_topic_error = false;
+        }
     }
 
     pub(super) fn retain_topics(&mut self, keeps: impl Fn(&str) -> bool) {

@@ -247,9 +247,9 @@ impl MetadataUpdater {
         false
     }
 
-    /// While unresponsive brokers lead partitions, asks the other brokers for the current leaders,
-    /// at an interval. It also checks whether they respond again, because that is the only other
-    /// way for these questions to end.
+    /// While unresponsive brokers lead partitions, asks the other brokers for the current leaders
+    /// at an interval. The unresponsive brokers are probed each time too, because these requests
+    /// only stop when the leaders have moved or those brokers respond again.
     fn ask_about_unresponsive_leaders(
         &mut self,
         metadata: &mut Metadata,
@@ -458,8 +458,8 @@ impl MetadataUpdater {
     pub fn handle_state_change(&mut self, change: &NodeStateChange, metadata: &mut Metadata) {
         let node = change.node.id;
         match &change.change {
-            // Connecting to a bootstrap address needs no new refresh: it happens for one that is
-            // already due.
+            // Bootstrap addresses (negative ids) are left out, because the client connects to one
+            // only for a refresh that is already due.
             StateChange::Connecting if node >= 0 => {
                 metadata.request_update(RefreshReason::Connecting(node));
             }
@@ -539,8 +539,9 @@ fn transmit(
     network: &mut NetworkClient,
     now: Instant,
 ) -> Option<RequestToken> {
-    // An older broker lacks the flag, and may create topics on every request. We ask it anyway,
-    // because the client cannot work without metadata.
+    // A broker below version 4 of Metadata cannot be told not to create topics. If the settings
+    // allow auto-creation at all, we ask it anyway, because the client cannot work without
+    // metadata.
     let with_flag = VersionRange::new(OLDEST_VERSION_WITHOUT_CREATION, i16::MAX);
     let creates = planned.request.allow_auto_topic_creation
         || (planned.is_creation_allowed

@@ -182,8 +182,8 @@ impl MetadataWait {
             return Poll::Ready(Err(error));
         }
 
-        // Request the topic once per version of the view. Also with max.block.ms=0: the next call
-        // then finds the topic.
+        // Request the topic once per version of the view. Do that before checking the deadline, so
+        // that with max.block.ms=0 a later call finds the topic.
         let needs_request = self.asked_at.is_none_or(|asked| view.version > asked);
         if needs_request && metadata.want_topic(&self.topic) {
             self.asked_at = Some(view.version);
@@ -239,6 +239,7 @@ impl MetadataWait {
         if is_invalid || is_fresh { self.refused(view, presence) } else { None }
     }
 
+    /// The error that the view has for the topic or partition, unless it is retriable.
     fn refused(&self, view: &MetadataView, presence: &TopicPresence) -> Option<MetadataError> {
         let topic = Arc::clone(&self.topic);
         match (presence, view.topic_errors.get(&self.topic).copied()) {

@@ -13,8 +13,8 @@ use crate::time::Instant;
 /// A topic that needs a metadata response.
 #[derive(Clone, Copy, Debug)]
 struct PendingTopicRefresh {
-    /// Whether no request has contained the topic yet. Its first request does not wait for the
-    /// backoff.
+    /// Whether the next request for the topic skips the backoff: the topic is new, or was passed to
+    /// `ask_at_once`.
     fresh: bool,
     /// Whether a request with the topic is in flight.
     is_in_flight: bool,
@@ -82,8 +82,9 @@ impl WantedTopics {
         topics.iter().all(|topic| self.awaited.contains(topic))
     }
 
-    /// Handles the response for these topics. An awaited one for which `needs_creation` is true
-    /// gets a request that creates it.
+    /// Handles the response for these topics. If a caller waits for a topic and `needs_creation` is
+    /// true for it, the topic is requested again with auto-creation. The other topics may no longer
+    /// be created.
     pub(super) fn plan_creations(
         &mut self,
         topics: &[Arc<str>],
@@ -140,7 +141,7 @@ impl WantedTopics {
             .map(|(name, pending)| (name, pending.reason))
     }
 
-    /// Whether a topic waits that needs no backoff.
+    /// Whether a topic must be requested without waiting for the backoff.
     pub(super) fn has_fresh(&self) -> bool {
         self.pending.values().any(|pending| pending.fresh && !pending.is_in_flight)
     }
