@@ -45,8 +45,9 @@ impl Channel {
         }
     }
 
-    /// Marks the connection for its replacement, unless the broker has confirmed its id. With
-    /// acks=0 it is kept, because replacing it could reorder records (behaviour unhealthy_62).
+    /// Marks the connection to be replaced, because it may lead to the wrong broker. It is kept if
+    /// the broker has confirmed its id in the handshake. It is also kept after acks=0 requests,
+    /// because a new connection could reorder records (behaviour unhealthy_62).
     pub(super) fn mark_as_misrouted(&mut self, is_id_checked: bool) {
         let is_confirmed =
             is_id_checked && self.handshake.versions().asked_in() >= FIRST_VERSION_WITH_NODE_ID;
@@ -164,7 +165,8 @@ impl InFlightRequests {
         self.queue.pop_front()
     }
 
-    /// The earliest deadline of these requests. No timeout starts before `moved_at`.
+    /// The earliest deadline of these requests. `moved_at` is when bytes last moved on the
+    /// connection, which restarts all timeouts.
     pub(super) fn next_deadline(&self, moved_at: Instant) -> Option<Instant> {
         self.queue.iter().map(|request| request.sent_at.max(moved_at) + request.timeout).min()
     }
@@ -176,9 +178,10 @@ impl InFlightRequests {
 
     /// Returns whether a response answers an acks=0 request, so that it must be discarded.
     ///
-    /// Kafka sends no such response, but Azure Event Hubs does. Remembering each of those requests
-    /// would need unlimited memory with Kafka, so any id counts that lies between the last
-    /// discarded response and the last acks=0 request, unless a request waits for it.
+    /// Kafka sends no such response, but Azure Event Hubs does. We cannot remember each acks=0
+    /// request until its response, because with Kafka that list would grow forever. So we discard
+    /// any response whose id lies between the last discarded one and the last acks=0 request,
+    /// unless a request in flight expects that id.
     pub(super) fn discard_if_unexpected(&mut self, correlation_id: i32) -> bool {
         let Some(CorrelationIds { first, last }) = &mut self.unconfirmed_writes else {
             return false;

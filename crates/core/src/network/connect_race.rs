@@ -150,6 +150,8 @@ impl ConnectRace {
         self.attempts.retain(|attempt| attempt.connection != loser);
         self.retry_connection.take_if(|retry_connection| *retry_connection == loser);
 
+        // The next address would have waited only for the newest attempt, so it can start at once
+        // if that one has failed.
         let is_next_due = was_last && self.has_untried();
         !is_next_due && !self.attempts.is_empty()
     }
@@ -215,7 +217,8 @@ impl OtherClusters {
         let first = self.0.iter().find(|report| report.cluster_id.is_some())?;
         let id = first.cluster_id.as_ref()?;
 
-        // Brokers often listen on only one family: `localhost` refuses on ::1.
+        // Compare only the addresses of the same family, because brokers often listen on just one.
+        // For example, `localhost` may answer on 127.0.0.1 and refuse on ::1.
         let mut family =
             self.0.iter().filter(|report| report.address.is_ipv4() == first.address.is_ipv4());
         let is_at_all_addresses = family.all(|report| report.cluster_id.as_ref() == Some(id));

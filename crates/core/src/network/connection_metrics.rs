@@ -68,11 +68,14 @@ impl ConnectionMetrics {
                 self.connections.insert(connection, watched);
             }
             Command::Transmit { connection, frame, .. } => {
-                self.note_request(*connection, frame.len(), 1);
+                let new_in_flight = 1;
+                self.note_request(*connection, frame.len(), new_in_flight);
             }
-            // Not counted as in flight, because some tokens have no reply.
             Command::Sasl { connection, command: SaslCommand::Transmit(parts) } => {
-                self.note_request(*connection, parts.iter().map(|part| part.0.len()).sum(), 0);
+                let bytes = parts.iter().map(|part| part.0.len()).sum();
+                // A token is not counted as in flight, because some tokens have no reply.
+                let new_in_flight = 0;
+                self.note_request(*connection, bytes, new_in_flight);
             }
             Command::Close { connection } => self.note_close(*connection),
             _ => {}

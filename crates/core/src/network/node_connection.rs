@@ -174,6 +174,7 @@ impl NodeConnection {
 
     /// Whether an attempt has recently failed, or the host does not answer the current one.
     pub(super) fn has_failed_to_connect(&self) -> bool {
+        // The mark "unresponsive" counts only if it was set during the current attempt.
         let is_silent = self.state == ConnectionState::Connecting
             && self.responsiveness.unresponsive_since > Some(self.setup.started_at);
         is_silent || self.outage.recent_failure.is_some()
@@ -271,8 +272,8 @@ impl NodeConnection {
             .map_or(Instant::ORIGIN, |since| since + self.setup.duration.min(ABANDON_DELAY_MAX))
     }
 
-    /// When the node counts as unresponsive if it stays silent. `None` if no response is expected,
-    /// or the node is already unresponsive.
+    /// When the node counts as unresponsive if it stays silent. `floor` is the shortest silence
+    /// that counts. `None` if no response is expected, or the node is already unresponsive.
     pub(super) fn unresponsive_at(&self, floor: Duration) -> Option<Instant> {
         if self.responsiveness.is_unresponsive() {
             return None;
@@ -378,8 +379,8 @@ impl NodeConnection {
         self.responsiveness.note_response(request, floor, now);
     }
 
-    /// Handles a throttle time. The broker does not read the requests in flight before its end
-    /// (behaviour unhealthy_61).
+    /// Handles a throttle time. The broker reads no requests until that time has passed, so the
+    /// timeout of a produce request in flight starts only then (behaviour unhealthy_61).
     pub(super) fn throttle(&mut self, time: Duration, now: Instant) {
         self.responsiveness.throttle_until(now + time);
         self.sizes.on_throttle(time);

@@ -23,8 +23,8 @@ pub(super) struct Outage {
     /// The reason of the last failed attempt, with the address. Before the first attempt: why the
     /// last connection ended.
     cause: Option<Arc<str>>,
-    /// The last attempt, if it has failed after the client's last working connection has ended. An
-    /// older failure may be outdated.
+    /// The last attempt, if it has failed. This is cleared for all nodes when a working connection
+    /// ends, because a failure from before that may be outdated.
     pub(super) recent_failure: Option<FailedAttempt>,
 }
 

@@ -27,6 +27,7 @@ pub enum Route<'a> {
 /// Chooses the [`Route`] to each broker.
 #[derive(Clone, Debug, Default)]
 pub struct Router {
+    /// Pairs of an advertised address and the address at which the client can reach it.
     address_map: Vec<[(String, u16); 2]>,
     proxy: Option<(String, u16)>,
 }

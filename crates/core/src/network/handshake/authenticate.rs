@@ -33,7 +33,8 @@ pub(super) struct Authenticate {
     /// The version of SaslAuthenticate. `None` after SaslHandshake 0: the tokens then follow a
     /// length, without a request.
     version: Option<i16>,
-    /// The hint of the last token.
+    /// Advice that came with the last token. It is appended to the error if the broker refuses that
+    /// token.
     hint: Option<String>,
     session_lifetime: Option<Duration>,
 }
@@ -69,7 +70,8 @@ impl Authenticate {
             }
             code => code.message().to_owned(),
         };
-        Err(self.failure(Some(response.error_code), &reason, false))
+        let is_wrong_protocol = false;
+        Err(self.failure(Some(response.error_code), &reason, is_wrong_protocol))
     }
 
     fn handle_reply(&mut self, outcome: &Response) -> Result<SaslCommand, HandshakeError> {
@@ -86,7 +88,8 @@ impl Authenticate {
                 .filter(|text| !text.is_empty())
                 .unwrap_or(code.message());
             let hint = self.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-            return Err(self.failure(Some(code), &format!("{text}{hint}"), false));
+            let is_wrong_protocol = false;
+            return Err(self.failure(Some(code), &format!("{text}{hint}"), is_wrong_protocol));
         }
 
         let millis = u64::try_from(response.session_lifetime_ms).ok().filter(|millis| *millis > 0);
@@ -96,11 +99,9 @@ impl Authenticate {
 
     fn no_sasl(&self, code: Option<ErrorCode>) -> HandshakeError {
         let protocol = if self.has_tls { "SSL" } else { "PLAINTEXT" };
-        self.failure(
-            code,
-            &format!("this listener has no SASL: try security.protocol={protocol}"),
-            true,
-        )
+        let reason = format!("this listener has no SASL: try security.protocol={protocol}");
+        let is_wrong_protocol = true;
+        self.failure(code, &reason, is_wrong_protocol)
     }
 
     fn failure(
@@ -180,7 +181,8 @@ impl HandshakeStep for DetectSasl {
     ) -> Result<Next, HandshakeError> {
         const NO_SASL: Next = Next::Done { throttle: Duration::ZERO };
         let Some(outcome) = outcome else {
-            // No listener has this mechanism, so one with SASL answers with the list of its own.
+            // Offer a mechanism that does not exist. A SASL listener then answers with the list of
+            // its mechanisms.
             return Ok(match latest(versions, ApiKey::SaslHandshake) {
                 Some(version) => offer("NONE", version),
                 None => NO_SASL,
@@ -233,8 +235,9 @@ pub(in crate::network) fn frame_token(
             Bytes::new(),
         ),
         Some(version) => {
-            // The encoder's buffer is not zeroed, so it gets a placeholder instead of the token
-            // (behaviour security_33).
+            // The token is a secret, and the encoder's buffer is not zeroed after use. So encode
+            // zeros of the same length, and keep only the bytes around them (behaviour
+            // security_33).
             let request = SaslAuthenticateRequest { auth_bytes: vec![0; size].into() };
             let frame =
                 encode_request(&request, version, correlation_id, Some(client_id))?.to_bytes();

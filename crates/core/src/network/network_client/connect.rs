@@ -305,7 +305,8 @@ impl NetworkClient {
             is_retriable: false,
             is_wrong_protocol,
         };
-        let cause = cause_of_failed_handshake(&error, false);
+        let is_renewal = false;
+        let cause = cause_of_failed_handshake(&error, is_renewal);
         self.fail_handshake(node, connection, &error, cause, now);
     }
 

@@ -203,15 +203,15 @@ impl NetworkClient {
             state.addresses.other_clusters.clear();
         }
 
-        // The client may never use this connection again, and then no response could remove the
-        // mark.
+        // Remove the mark "unresponsive" when the client closes the connection by choice. It may
+        // never use this connection again, and then no response could remove the mark.
         if cause.is_voluntary() && state.responsiveness.is_unresponsive() {
             state.responsiveness.unresponsive_since = None;
             self.responsiveness_changes += 1;
         }
 
-        let channel =
-            state.note_end(!cause.is_voluntary(), &self.settings.backoffs, &mut self.rng, now);
+        let is_wanted = !cause.is_voluntary();
+        let channel = state.note_end(is_wanted, &self.settings.backoffs, &mut self.rng, now);
         let connecting_sockets = state.addresses.race.end();
         if let Some(channel) = channel {
             reduce_sizes(&mut state.sizes, &channel.in_flight, cause);

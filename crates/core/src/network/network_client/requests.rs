@@ -139,7 +139,8 @@ impl NetworkClient {
         match message.encode(version, correlation_id, &self.settings.client_id) {
             Ok(frame) => Ok((version, frame)),
             Err(error) => {
-                // A field of the request may exist only in later versions. The user cannot choose a
+                // A field of the request may exist only in later versions. If one of them can
+                // encode the request, report that the broker is too old: the user cannot choose a
                 // version, but can upgrade the broker.
                 let fits = |later: &i16| message.encode(*later, correlation_id, "").is_ok();
                 let Some(first) = (version + 1..=allowed.max).find(fits) else {
@@ -250,8 +251,9 @@ impl NetworkClient {
             return bug!("{node:?} has lost the request of a response");
         };
 
-        // The results of these batches come before the response. If that names a new leader, they
-        // must not be sent to it again.
+        // Complete the acks=0 requests that have waited for this response, and do so before passing
+        // it on. If it is metadata with a new leader, their batches would otherwise be sent to that
+        // leader again.
         self.output.complete_written_requests(node, &mut channel.in_flight);
 
         // Repeated logins must not keep an idle connection open (behaviour security_29).

@@ -104,8 +104,8 @@ struct NodeRank {
     /// broker 1 refuses connections, and broker 2 has failed once, but is alive and deprioritized.
     /// By the next field alone, broker 1 would win every time for a minute.
     failed_attempt_at: Option<Instant>,
-    /// The present time for all nodes that are not deprioritized. Among the others, the one that
-    /// was deprioritized first wins, so they take turns.
+    /// When the node stops being deprioritized. All other nodes have the present time here, so they
+    /// are equal and come first. Among deprioritized nodes the earliest wins, so they take turns.
     deprioritized_until: Instant,
     in_flight: usize,
 }

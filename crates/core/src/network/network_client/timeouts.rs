@@ -227,6 +227,8 @@ impl NetworkClient {
             (activity, &node.id)
         };
 
+        // Count the start of the attempt as a failure too, so that the duration of the outage
+        // includes the time for which the attempt has hung.
         self.warnings.extend(&mut state.outage.streak, state.setup.started_at);
         self.warnings.note_failure(&mut state.outage.streak, activity, subject, cause, now);
     }

@@ -245,6 +245,7 @@ impl SizeController {
 
         let for_batches = self.fetched_batch.saturating_mul(FETCH_BATCHES_MIN);
         let has_room_for_batches = for_batches <= self.window.saturating_mul(WINDOW_EXCESS_MAX);
+        // A broker always returns at least one batch, so a limit of 1 byte asks for a single batch.
         let wanted = if has_room_for_batches { for_link.max(for_batches) } else { 1 };
         // The broker delays a response that is smaller than fetch.min.bytes, so ask for at least
         // twice as much.
@@ -263,8 +264,8 @@ impl SizeController {
         self.round_trip() >= DISTANT_ROUND_TRIP
     }
 
-    /// Returns how long the next produce request may be on the link, if it is twice as large as the
-    /// last one.
+    /// Returns how long the next produce request may be on the link. It can be twice as large as
+    /// the last one, and the factor of 3 leaves a margin.
     pub(super) fn expected_transfer_time(&self) -> Duration {
         self.transfer_time * 3
     }
@@ -307,8 +308,9 @@ impl SizeController {
     /// reads slowly is not mistaken for a slow link.
     pub(super) fn on_fetch_response(&mut self, bytes: usize, took: Duration) {
         let target_time = self.fetch_target_time();
-        // A fetch may be larger than the window, so a slow one sets the window even if that raises
-        // it.
+        // `on_answered` only lowers the window after a slow response. But a fetch may be larger
+        // than the window, so its measured speed must count even if that raises the window. Lifting
+        // the window first achieves that.
         if took > target_time {
             self.window = usize::MAX;
         }
