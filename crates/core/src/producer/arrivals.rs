@@ -75,8 +75,8 @@ impl Arrivals {
         into.append(&mut state.queues);
     }
 
-    /// Ends a turn after which the Sender wants to sleep until `wanted_at`. Returns until when it
-    /// may.
+    /// Ends a turn after which the Sender wants to sleep until `wanted_at`. Returns when it must
+    /// wake, which is earlier if arrivals are due.
     pub(super) fn plan_turn(&self, wanted_at: Instant) -> Instant {
         let mut state = self.state.lock();
         state.next_turn_at = wanted_at.min(state.due_at);

@@ -158,8 +158,8 @@ pub(crate) enum Action {
     Split,
     /// The producer fails the records that the response names, and sends the others in a new epoch.
     RemoveInvalidRecords,
-    /// It fails the records. The following batches show whether that has left a gap in the sequence
-    /// (behaviour idempotence_33).
+    /// The producer fails the records. The responses to the following batches show whether that has
+    /// left a gap in the sequence (behaviour idempotence_33).
     Fail,
     /// The producer fails the records, and accepts no more.
     FailProducer,
@@ -196,10 +196,10 @@ pub(crate) fn decide(state: BatchState, event: BatchEvent, policy: Policy) -> (B
             (state, if must_end { Action::Fail } else { action })
         }
         // A leader accepts a batch behind a missing one only if it has forgotten the producer, or
-        // if a delayed request has filled the gap. Either way, its denial of the earlier batch
-        // proves nothing, and an unanswered attempt may have written that. A batch that was always
-        // refused cannot be in the log, so it is written late, as in Java (behaviour
-        // idempotence_60).
+        // if a delayed request has filled the gap. In both cases its denial of the earlier batch
+        // proves nothing. So that batch fails if an unanswered attempt may have written it. If
+        // every attempt was refused, it cannot be in the log, and is written late, as in Java
+        // (behaviour idempotence_60).
         BatchEvent::Overtaken if state == BatchState::NotWritten => (state, Action::RetryInTurn),
         BatchEvent::Overtaken => (state, Action::Fail),
         // The new topic has a new log, without any of our batches (behaviour field_10).
@@ -332,8 +332,8 @@ fn after_sequence_error(
 ) -> (BatchState, Action) {
     // This is the usual cause: with 0..=9 and 10..=19 in flight, any failure of the first batch
     // makes the leader refuse the second one. The gap will close, so the sequence goes on
-    // (behaviour idempotence_32). A doubt stays, because delayed copies of both may still be
-    // written.
+    // (behaviour idempotence_32). A batch in doubt stays in doubt, because delayed copies of both
+    // batches may still be written.
     if circumstances.follows_pending_batch {
         return (state, Action::RetryInTurn);
     }

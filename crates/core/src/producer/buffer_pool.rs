@@ -149,17 +149,18 @@ impl BufferPool {
         let expected = self.charge_for(expected);
 
         let mut state = self.state.lock();
-        let bytes = needed.max(state.room_ahead(expected, 0, account, self.total));
+        let held = 0;
+        let bytes = needed.max(state.room_ahead(expected, held, account, self.total));
         let taken = state.take(bytes, account, self.share);
         drop(state);
         taken.then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
 
-    /// Returns how many of the `wanted` bytes a new batch may wait for, although its first record
-    /// needs fewer.
+    /// Limits the buffer size that a new batch waits for. The batch would like to start with
+    /// `wanted` bytes, although its first record needs fewer.
     ///
-    /// Free memory stays unused during that wait, so the limit is small: with 32 MiB and six
-    /// partitions, it is 512 KiB.
+    /// Free memory stays unused during that wait, so the limit is small: with a buffer.memory of
+    /// 32 MiB and six partitions, it is 512 KiB.
     pub(crate) fn limit_wanted(&self, wanted: usize, account: QueueId) -> usize {
         let state = self.state.lock();
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
@@ -285,7 +286,7 @@ impl BufferPool {
         }
 
         let mut wakers = Vec::new();
-        state.unpark_freed();
+        state.unpark_available();
 
         // The free memory may suffice for several waiters.
         while let Some(front) = state.next_waiter(self.share) {
@@ -371,8 +372,9 @@ impl PoolState {
         can_take
     }
 
-    /// Whether the share of the unavailable accounts allows these bytes. If they use nothing, a
-    /// record always fits, whatever its size.
+    /// Whether the account may take these bytes without exceeding the share of the unavailable
+    /// accounts. While those accounts use no memory at all, one record always fits, even if it is
+    /// larger than the share.
     fn may_hold(&self, bytes: usize, account: QueueId, share: usize) -> bool {
         !self.is_unavailable(account)
             || self.unavailable_bytes == 0
@@ -410,17 +412,17 @@ impl PoolState {
     }
 
     /// Moves the waiters whose accounts are no longer unavailable to the normal queue.
-    fn unpark_freed(&mut self) {
+    fn unpark_available(&mut self) {
         if self.parked.iter().all(|waiter| self.is_unavailable(waiter.account)) {
             return;
         }
 
         // This is rare: only when a broker responds again.
         let parked = std::mem::take(&mut self.parked);
-        let (unavailable, free): (VecDeque<_>, VecDeque<_>) =
+        let (unavailable, available): (VecDeque<_>, VecDeque<_>) =
             parked.into_iter().partition(|waiter| self.is_unavailable(waiter.account));
         self.parked = unavailable;
-        self.waiters.extend(free);
+        self.waiters.extend(available);
     }
 
     /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of an

@@ -278,7 +278,8 @@ impl Delivery {
         }
     }
 
-    /// Makes the drop do nothing, so that it takes no lock. For the child of a `fork`.
+    /// Disables the cleanup in `Drop`. The child of a `fork` needs this, because the cleanup takes
+    /// locks that a thread of the parent may have held.
     pub fn disown(&mut self) {
         self.slot = Slot::SEEN;
     }
@@ -353,14 +354,15 @@ impl Delivery {
             None => self.completion.forget(&self.slot),
             Some(Outcome::Split(_)) => {
                 if let Some(Err(error)) = self.result() {
-                    // `result` has counted the error as read.
+                    // `result` has counted the error as read, but the caller has not seen it, so
+                    // count it as unread again.
                     self.completion.unseen.add_unread(1, &error, self.maybe_written());
-                    self.completion.unseen.add(&self.completion.topic, 1, error);
+                    self.completion.unseen.add_dropped(&self.completion.topic, 1, error);
                 }
             }
             Some(outcome) => {
                 if let Some(error) = self.completion.error_at(self.index, outcome) {
-                    self.completion.unseen.add(&self.completion.topic, 1, error);
+                    self.completion.unseen.add_dropped(&self.completion.topic, 1, error);
                 }
             }
         }
@@ -538,7 +540,7 @@ impl Completer {
             metrics.lock().record_for_topic(&batch.topic, [failed]);
         }
 
-        self.count_unseen(error);
+        self.count_dropped(error);
     }
 
     /// Counts the records whose delivery was dropped before this failure.
@@ -547,20 +549,21 @@ impl Completer {
     /// its error and drop its delivery at any moment, and would look like one that has never
     /// waited.
     #[cold]
-    fn count_unseen(&self, error: &ProduceError) {
+    fn count_dropped(&self, error: &ProduceError) {
         // Each delivery, this completer and `IncompleteBatches` hold a reference to the completion,
         // so the number of references shows how many deliveries are left. A flush also holds one,
         // and returns the error.
         let deliveries = Arc::strong_count(&self.completion).saturating_sub(2);
-        let unseen = match self.completion.records() {
-            // A split batch references its pieces on behalf of its deliveries. It is dropped with
-            // the last delivery.
+        let dropped = match self.completion.records() {
+            // The deliveries of a piece refer to it through the original batch, which holds one
+            // reference until its last delivery is dropped. So their number is unknown here, and
+            // each counts its own record when it is dropped.
             _ if self.is_piece && deliveries > 0 => 0,
             records => records.saturating_sub(deliveries),
         };
 
-        if unseen > 0 {
-            self.completion.unseen.add(&self.completion.topic, unseen, error.clone());
+        if dropped > 0 {
+            self.completion.unseen.add_dropped(&self.completion.topic, dropped, error.clone());
         }
     }
 
@@ -640,8 +643,9 @@ impl AllComplete {
             let pieces = match batch.poll(&mut self.slot, cx) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Outcome::Split(pieces)) => {
-                    // A new batch may have several runs of records. Count it only for its first
-                    // one.
+                    // Several pieces can lead to the same new batch, one for each run of
+                    // consecutive records. Wait for that batch only once, through the piece that
+                    // starts at its index 0.
                     let batches = pieces.iter().rev().filter(|piece| piece.base == 0);
                     batches.map(|piece| Arc::clone(&piece.completion)).collect()
                 }

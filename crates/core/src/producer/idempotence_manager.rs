@@ -26,8 +26,8 @@ pub(crate) struct IdempotenceManager {
     request: Option<RequestToken>,
     /// The cluster that the producer id is from.
     cluster_id: Option<Arc<str>>,
-    /// Whether the request was submitted before the first metadata. Then no handshake checks the
-    /// cluster of a bootstrap address.
+    /// Whether the request was submitted before the first metadata. The client does not know its
+    /// cluster id yet, so it cannot check which cluster a bootstrap address leads to.
     is_early: bool,
     /// The bootstrap address that has returned the producer id, until its cluster is known.
     unconfirmed_source: Option<NodeId>,
@@ -42,6 +42,7 @@ impl IdempotenceManager {
         let Some(source) = self.unconfirmed_source else { return };
         let is_same_cluster = match turn.client.metadata.first_source() {
             Some(first) => first == source,
+            // The first metadata may still come on this connection, so decide later.
             None if turn.client.network.state(source) == ConnectionState::Ready => return,
             None => false,
         };

@@ -46,10 +46,11 @@ impl AppendTimes {
 
 /// Timestamps the records of an open batch under the lock of its queue.
 ///
-/// This is the only clock that the core reads itself, because no time that was read before the lock
-/// is right. Suppose that the Sender's turn begins at 1,000 ms, and that its thread then loses the
-/// CPU for 50 ms. A record from 1,040 ms would be dated 1,000 ms, and would expire 40 ms early. The
-/// default has no clock, which is right in virtual time.
+/// This is the only clock that the core reads itself, because a time that was read before taking
+/// the lock can be too old. Suppose that the Sender's turn begins at 1,000 ms, and that its thread
+/// then loses the CPU for 50 ms. A record from 1,040 ms would be dated 1,000 ms, and would expire
+/// 40 ms early. By default there is no clock, and the time of the turn is used, which is exact in
+/// virtual time.
 #[derive(Clone, Default)]
 pub(super) struct AppendClock(pub(super) Option<Arc<dyn Fn() -> Instant + Send + Sync>>);
 
@@ -132,7 +133,8 @@ impl OpenBatch {
         }
     }
 
-    /// Returns a time at which the first `records` records had been appended.
+    /// Returns a time by which the first `records` records had been appended: that of the first
+    /// mark that covers them.
     pub(super) fn appended_by(&self, records: u32) -> Instant {
         self.marks
             .iter()

@@ -220,10 +220,12 @@ impl PartitionQueue {
         // The first record of a batch always fits, because the batch was created for its size.
         if !batch.builder.is_empty() {
             let after = before + needed;
-            if after > max_batch
-                || batch.builder.record_count() >= self.max_records
-                || (after > batch.memory.bytes() && !batch.grow(after, max_batch))
-            {
+            if after > max_batch || batch.builder.record_count() >= self.max_records {
+                return None;
+            }
+
+            let needs_larger_buffer = after > batch.memory.bytes();
+            if needs_larger_buffer && !batch.grow(after, max_batch) {
                 return None;
             }
         }
@@ -309,9 +311,10 @@ impl PartitionQueue {
         self.hints.is_awaited.load(Ordering::SeqCst)
     }
 
-    /// Sets whether the partition's leader is busy, which promises another turn when that ends. The
-    /// Sender must call [`is_awaited`](Self::is_awaited) afterwards: a caller may still have seen
-    /// the old value.
+    /// Sets whether the partition's leader is busy. If so, callers need not wake the Sender for an
+    /// awaited batch, because it gets a turn when the leader's response arrives. The Sender must
+    /// call [`is_awaited`](Self::is_awaited) afterwards: a caller may still have seen the old
+    /// value.
     pub(crate) fn set_leader_busy(&self, is_busy: bool) {
         if self.hints.is_leader_busy.load(Ordering::Relaxed) != is_busy {
             self.hints.is_leader_busy.store(is_busy, Ordering::SeqCst);
@@ -426,7 +429,8 @@ impl PartitionQueue {
         // Under the lock, because a purge may take the oldest batch at any time.
         let mut state = self.lock_at(now);
         let Some(oldest) = state.oldest_batch() else { return Err(now + timeout) };
-        let expires_at = oldest.appended_by(1) + timeout;
+        let first_record = 1;
+        let expires_at = oldest.appended_by(first_record) + timeout;
 
         if now < expires_at {
             return Err(expires_at);
@@ -442,8 +446,8 @@ impl PartitionQueue {
         self.take_from(state).ok_or(expires_at)
     }
 
-    /// Frees the queue's memory if it is empty, and notes that it leaves the Sender's set. The next
-    /// batch adds it again. Returns whether it is empty.
+    /// If the queue is empty, frees its memory and marks it as no longer active in the Sender. Its
+    /// next batch then reports it as an arrival again. Returns whether the queue is empty.
     pub(crate) fn unlist_if_empty(&self) -> bool {
         let mut state = self.state.lock();
         if state.open.is_some() || !state.full.is_empty() {
@@ -486,6 +490,7 @@ impl PartitionQueue {
         }
         state.can_grow = false;
 
+        // The batch will not grow into a large buffer any more, so give the unused part back.
         if batch.memory.bytes() > 2 * self.batch_size {
             state.last_batch = batch.builder.len();
             let unused = batch.take_unused_memory();

@@ -256,7 +256,8 @@ impl PartitionState {
             .find(|(_, batch)| !self.sequence.is_unresolved() || batch.is_in_doubt())
     }
 
-    /// Whether the known leader epoch is older than one in which this batch was already sent.
+    /// Whether the leader epoch in the metadata is older than the epoch in which this batch was
+    /// already sent.
     ///
     /// The known leader may then be a former one, so its denial of the batch proves nothing. The
     /// batch is still sent to it, unchanged, because epochs can really go back: after a restore
@@ -283,6 +284,7 @@ impl PartitionState {
     /// Puts a batch that was sent, or a part of one, back into the waiting batches in order
     /// (behaviour accumulator_25).
     pub(crate) fn requeue(&mut self, batch: ProducerBatch) {
+        // After a failed attempt, send one batch at a time until one is acknowledged.
         self.sequence.is_probing |= batch.sequence.is_some();
         let place = self.waiting.partition_point(|other| other.order < batch.order);
         self.waiting.insert(place, batch);

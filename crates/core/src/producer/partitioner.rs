@@ -271,7 +271,8 @@ fn crc32(bytes: &[u8]) -> u32 {
     })
 }
 
-/// FNV-1a with 32 bits. Sarama takes the result as a signed number, and its absolute value.
+/// The 32-bit FNV-1a hash. Like Sarama, it reads the result as a signed number, and returns its
+/// absolute value.
 fn fnv1a(bytes: &[u8]) -> u32 {
     let hash = bytes
         .iter()

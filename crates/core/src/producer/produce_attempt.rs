@@ -64,9 +64,10 @@ impl PartitionState {
         batch.attempts = batch.attempts.saturating_add(1);
         batch.completion().note_sent();
 
-        // A batch in doubt remembers its highest leader epoch, so that the denial of a leader with
-        // an older one is not believed.
-        if !(batch.is_in_doubt() && self.has_stale_leader_epoch(&batch)) {
+        // A batch in doubt keeps the highest leader epoch in which it was sent. If a leader with an
+        // older epoch then denies having the batch, we know not to believe it.
+        let keeps_higher_epoch = batch.is_in_doubt() && self.has_stale_leader_epoch(&batch);
+        if !keeps_higher_epoch {
             batch.attempted_topic = self.topic_id;
             batch.attempted_epoch = self.leader_epoch;
         }
@@ -90,7 +91,8 @@ impl PartitionState {
         result: &AttemptResult,
         context: &mut AttemptContext<'_>,
     ) -> Action {
-        // A broker may still read an earlier copy of the batch (behaviour transactions_22).
+        // A broker may still read an earlier copy of a batch in doubt. Only a new epoch keeps that
+        // copy out of the next transaction (behaviour transactions_22).
         context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
 
         let event =
@@ -303,11 +305,12 @@ fn retry_pause(
     context: &AttemptContext<'_>,
 ) -> Duration {
     let policy = context.policy;
+    // This is the producer's first batch for the partition, and its leader has never changed.
     let may_be_new_partition = batch.order == 0 && batch.attempted_epoch == Some(0);
 
     let retries = batch.attempts.saturating_sub(1);
-    // The clone gives all batches of a request the same jitter, so that they are sent again in one
-    // request.
+    // Each clone of the backoff draws the same jitter. So all batches of a failed request get the
+    // same pause, and are sent again in one request.
     let usual = context.backoff.clone().after(retries);
 
     match code {

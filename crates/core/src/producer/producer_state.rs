@@ -72,11 +72,11 @@ impl ProducerState {
         self.identity = None;
     }
 
-    /// Increases the epoch after `identity`, so that sequences start again. If there is no higher
-    /// epoch, a new producer id is needed.
+    /// Raises the epoch of `identity` by one, so that sequences start again at 0. This needs no
+    /// request, because leaders accept a higher epoch of the same producer id (KIP-360). If the
+    /// epoch would overflow, the identity is cleared, so that a new producer id is requested.
     ///
-    /// Does nothing if another partition has already increased it. This needs no request: each
-    /// partition accepts a higher epoch of the same producer id (KIP-360).
+    /// Does nothing if another partition has already raised the epoch.
     pub(crate) fn bump(&mut self, identity: ProducerIdentity) {
         if self.identity != Some(identity) {
             return;

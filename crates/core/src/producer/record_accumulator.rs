@@ -123,7 +123,7 @@ impl RecordAccumulator {
     /// that setting gets a request of its own.
     ///
     /// # Errors
-    /// The same as there.
+    /// The same as for [`append`](Self::append).
     pub fn append_up_to(
         &self,
         max_size: usize,
@@ -235,7 +235,8 @@ impl RecordAccumulator {
 
     /// Whether a batch has no result yet, or its failure was not [taken](Self::take_first_failure).
     pub(crate) fn has_open_results(&self) -> bool {
-        // In this order: a purge on another thread stores the failure before it removes the batch.
+        // Check the batches first. A purge on another thread stores the failure before it removes
+        // the batch, so if the batch is gone, its failure is already visible.
         self.incomplete_batches() > 0 || self.incomplete.first_failure.lock().is_some()
     }
 
@@ -268,8 +269,9 @@ impl RecordAccumulator {
 
         self.refusing.store(true, Ordering::Release);
 
-        // An append may have passed its check. Wait for it, because otherwise a close would see no
-        // batch and end before the record is queued.
+        // An append may have checked `refusing` just before we set it. Take each queue's lock once
+        // to wait for such an append. Otherwise a close could see no batch, and end before the
+        // record is queued.
         let queues = self.queues.lock().all();
         queues.iter().for_each(|queue| drop(queue.lock()));
 
@@ -342,7 +344,8 @@ impl RecordAccumulator {
             .queue(queues, topic, partition)
             .ok_or_else(|| unknown_partition(topic, partition))?;
 
-        // A wait may end without enough memory. Then try to reserve it below.
+        // A wait can end with too little memory, such as 0 bytes if its partition has become
+        // unavailable. Drop that reservation, and try to get a new one below.
         let mut memory = memory.filter(|memory| memory.bytes() >= size);
         // The memory may have been reserved for another partition. Moving it can wake other
         // callers, so it is done before the lock is taken.
@@ -372,6 +375,8 @@ impl RecordAccumulator {
                 let had_open_batch = state.open.is_some();
                 queue.close_open(&mut state, now);
 
+                // Reserve as much as the previous batch needed if that is free, and at least
+                // `least` bytes.
                 let expected = state.last_batch.min(state.max_batch);
                 if let Some(memory) = &mut memory {
                     memory.expect_batch_of(expected);

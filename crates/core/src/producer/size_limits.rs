@@ -38,7 +38,8 @@ pub(super) struct BatchLimit {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room {
     pub(super) bytes: usize,
-    /// A batch of several records may have grown, so it has a lower limit.
+    /// The limit for a batch of several records. It can be lower than `bytes`, because such a batch
+    /// may have grown beyond batch.size, and can be cut, unlike a single record.
     pub(super) grown_bytes: usize,
 }
 

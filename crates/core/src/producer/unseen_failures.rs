@@ -49,17 +49,20 @@ impl Undelivered {
     }
 }
 
-/// Failed records whose [`Delivery`](super::Delivery) was dropped before its result was read, by
-/// topic.
+/// Counts the failed records that the application does not know about, in two ways.
 ///
-/// The count may be slightly off when deliveries are dropped in the moment in which their batch
-/// fails.
+/// * *Dropped* records are those whose [`Delivery`](super::Delivery) was dropped before its result
+///   was read. No caller can learn of them any more, so they are logged.
+/// * *Unread* records are all whose error has not been read so far: the dropped ones, and those
+///   whose `Delivery` still exists.
 #[derive(Debug, Default)]
 pub(crate) struct UnseenFailures {
+    /// The dropped records, by topic. The count may be slightly off when deliveries are dropped at
+    /// the moment when their batch fails.
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
-    /// Whether there are failures since the driver last checked.
-    has_new_failures: AtomicBool,
-    /// All failed records whose error was not read, including those with a `Delivery`. This number
+    /// Whether `topics` has entries. It lets the driver skip the lock in most turns.
+    has_topics: AtomicBool,
+    /// The unread records. This number is exact.
     /// is exact.
     unread: Mutex<Option<Undelivered>>,
 }
@@ -92,8 +95,9 @@ impl UnseenFailures {
         self.unread.lock().clone().filter(|unread| unread.records > 0)
     }
 
+    /// Counts failed records whose `Delivery` was dropped, for the next warning.
     #[cold]
-    pub(super) fn add(&self, topic: &Arc<str>, records: usize, error: ProduceError) {
+    pub(super) fn add_dropped(&self, topic: &Arc<str>, records: usize, error: ProduceError) {
         let mut topics = self.topics.lock();
         if let Some(known) = topics.get_mut(topic) {
             known.records += records;
@@ -105,13 +109,13 @@ impl UnseenFailures {
         }
         drop(topics);
 
-        self.has_new_failures.store(true, Ordering::Release);
+        self.has_topics.store(true, Ordering::Release);
     }
 
     /// Warns about each topic with new failures, unless it did so less than a second ago. Returns
     /// when to call again.
     fn warn(&self, now: Instant) -> Instant {
-        if !self.has_new_failures.load(Ordering::Acquire) {
+        if !self.has_topics.load(Ordering::Acquire) {
             return Instant::FAR_FUTURE;
         }
 
@@ -121,6 +125,8 @@ impl UnseenFailures {
                 return true;
             }
 
+            // A topic stays for one more interval after its warning, because its entry enforces the
+            // pause. It is removed if that interval passes without a failure.
             let is_new = failures.records > 0;
             if is_new {
                 failures.warn(topic);
@@ -129,7 +135,7 @@ impl UnseenFailures {
             is_new
         });
 
-        self.has_new_failures.store(!topics.is_empty(), Ordering::Release);
+        self.has_topics.store(!topics.is_empty(), Ordering::Release);
         topics
             .values()
             .map(|failures| failures.next_warning_at)
@@ -179,16 +185,18 @@ mod tests {
     use super::super::completion::{Delivery, IncompleteBatches, Outcome, Piece};
     use super::*;
 
-    fn unseen(incomplete: &IncompleteBatches) -> usize {
+    fn dropped_records(incomplete: &IncompleteBatches) -> usize {
         incomplete.unseen().topics.lock().values().map(|failures| failures.records).sum()
     }
 
     #[test]
     fn failures_count_unless_their_outcome_is_read() {
         let incomplete = Arc::<IncompleteBatches>::default();
-        for (outcome, expected) in [
-            (Outcome::Acknowledged { base_offset: None, log_append_time: None }, [0, 0]),
-            (Outcome::Failed(ProduceError::Closed), [3, 4]),
+        // Of five records, three have no delivery from the start. Of the other two, one is read,
+        // and one is dropped unread.
+        for (outcome, before_drop, after_drop) in [
+            (Outcome::Acknowledged { base_offset: None, log_append_time: None }, 0, 0),
+            (Outcome::Failed(ProduceError::Closed), 3, 4),
         ] {
             let completer = incomplete.open("t".into(), 0);
             completer.set_records(5);
@@ -196,21 +204,24 @@ mod tests {
             let mut read = delivery(0);
             let dropped = delivery(1);
             completer.complete(outcome);
-            assert_eq!(unseen(&incomplete), expected[0], "records whose delivery was dropped");
+            assert_eq!(
+                dropped_records(&incomplete),
+                before_drop,
+                "records whose delivery was dropped"
+            );
             assert!(read.result().is_some() && read.result().is_some());
             drop((read, dropped));
-            assert_eq!(
-                incomplete.unseen().unread().map_or(0, |unread| unread.records),
-                expected[1]
-            );
-            assert_eq!(unseen(&incomplete), expected[1]);
+            assert_eq!(incomplete.unseen().unread().map_or(0, |unread| unread.records), after_drop);
+            assert_eq!(dropped_records(&incomplete), after_drop);
         }
     }
 
     /// As after MESSAGE_TOO_LARGE.
     #[test]
     fn failures_of_a_split_batch_count() {
-        for (has_delivery, expected) in [(false, [3, 3]), (true, [0, 1])] {
+        // While any delivery refers to the split batch, none of the three records counts as
+        // dropped. That delivery then counts only its own record.
+        for (has_delivery, before_drop, after_drop) in [(false, 3, 3), (true, 0, 1)] {
             let incomplete = Arc::<IncompleteBatches>::default();
             let whole = incomplete.open("t".into(), 0);
             whole.set_records(3);
@@ -222,10 +233,10 @@ mod tests {
             whole.complete(Outcome::Split([Piece { first: 0, base: 0, completion }].into()));
             drop(whole);
             piece.complete(Outcome::Failed(ProduceError::Closed));
-            assert_eq!(unseen(&incomplete), expected[0]);
+            assert_eq!(dropped_records(&incomplete), before_drop);
             drop(delivery);
             assert_eq!(incomplete.unseen().unread().map(|unread| unread.records), Some(3));
-            assert_eq!(unseen(&incomplete), expected[1]);
+            assert_eq!(dropped_records(&incomplete), after_drop);
         }
     }
 
@@ -234,9 +245,9 @@ mod tests {
         let failures = UnseenFailures::default();
         let start = Instant::from_millis(5_000);
         assert_eq!(failures.warn(start), Instant::FAR_FUTURE);
-        failures.add(&"t".into(), 1, ProduceError::Closed);
+        failures.add_dropped(&"t".into(), 1, ProduceError::Closed);
         assert_eq!(failures.warn(start), start + WARN_INTERVAL);
-        failures.add(&"t".into(), 2, ProduceError::Closed);
+        failures.add_dropped(&"t".into(), 2, ProduceError::Closed);
         let later = start + WARN_INTERVAL / 2;
         assert_eq!(failures.warn(later), start + WARN_INTERVAL, "it waits");
         assert_eq!(failures.warn(start + WARN_INTERVAL), start + 2 * WARN_INTERVAL);

@@ -26,9 +26,9 @@ use crate::time::Instant;
 
 /// How long the check waits for one response before it passes without one.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the brokers must keep saying that the topic does not exist. A broker that creates
-/// topics on demand says that too, until the topic is there, and only a further ACL would reveal
-/// its settings.
+/// How long the brokers must keep reporting the topic as unknown before the check fails. A broker
+/// that auto-creates topics gives the same answer until the creation is complete. The client cannot
+/// simply ask whether auto-creation is enabled, because that needs a further ACL.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The bit of the operation WRITE in `topic_authorized_operations`.
@@ -41,7 +41,8 @@ const VERSION_WITH_PERMISSIONS: i16 = 8;
 pub(super) struct WriteCheck {
     topic: Arc<str>,
     slot: Slot<()>,
-    /// False once a broker has turned out to be too old for that.
+    /// Whether the request asks for the authorized operations. False once a broker has turned out
+    /// to be too old to report them.
     asks_for_permissions: bool,
     missing_since: Option<Instant>,
     send_at: Instant,
@@ -65,8 +66,8 @@ impl WriteCheck {
         let not_authorized =
             "not authorized to write to it: grant the producer's principal WRITE on that topic";
 
-        // A principal that sees a topic has at least one permission on it, so any other value means
-        // that the broker does not tell.
+        // A principal that can see a topic has at least one permission on it. So a value of 0 or
+        // less means that the broker does not report the permissions.
         let operations = topic.topic_authorized_operations;
         let lacks_permission = operations > 0 && operations & WRITE_PERMISSION == 0;
 

@@ -62,8 +62,8 @@ impl NodeCompression {
 
         let mut job = CompressionJob::new(node);
         for _ in 0..ids.len() {
-            // The number changes only when a job starts, so `job` is empty here and no batch is
-            // dropped with it.
+            // Returning here drops no batch: `running_jobs` grows only when a job starts, and `job`
+            // is then replaced by an empty one.
             if self.running_jobs == JOBS_MAX {
                 return;
             }

@@ -128,9 +128,10 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
     let timeout = settings.delivery_timeout;
     let wait_reason = wait_reason_of(partition.leader, turn.client, now);
 
-    // Records that have waited for their leader have very different ages. If they left as one batch
-    // and the leader refused it, the oldest would fail only at the timeout of the youngest. A
-    // failing partition cuts its batches by age instead (behaviour accumulator_65).
+    // Records that have waited for their leader have very different ages. If they were sent as one
+    // batch and the leader refused it, the oldest would fail only at the timeout of the youngest.
+    // So mark the partition as failing, which makes it cut its batches by age (behaviour
+    // accumulator_65).
     let has_old_records =
         partition.queue.oldest().is_some_and(|at| now - at >= check_interval(settings));
     if has_old_records && wait_reason.is_some() {

@@ -65,8 +65,9 @@ impl IdleCleanup {
         }
     }
 
-    /// Frees the queues and sequences of the topics without records that have left the metadata,
-    /// which they do after metadata.max.idle.ms (behaviour accumulator_68).
+    /// Frees the queues and sequences of the topics that have no records and have left the
+    /// metadata. A topic leaves the metadata when it was unused for metadata.max.idle.ms (behaviour
+    /// accumulator_68).
     pub(super) fn free_unused_topics(
         &mut self,
         partitions: &mut Partitions,

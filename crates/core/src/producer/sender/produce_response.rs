@@ -181,12 +181,10 @@ impl ProduceResponseHandler<'_> {
     fn is_leader_confirmed(&self, queue: QueueId, batch: &ProducerBatch) -> bool {
         let Some(partition) = self.partitions.expected(queue) else { return false };
         let metadata = &self.turn.client.metadata;
-        partition.sequence.is_leader_confirmed(
-            self.request.node,
-            partition.leader,
-            metadata,
-            self.turn.now,
-        ) && !partition.has_stale_leader_epoch(batch)
+        let node = self.request.node;
+        let is_confirmed =
+            partition.sequence.is_leader_confirmed(node, partition.leader, metadata, self.turn.now);
+        is_confirmed && !partition.has_stale_leader_epoch(batch)
     }
 
     /// Passes the result of an attempt to the partition, and does the part of the resulting action
@@ -261,8 +259,8 @@ impl ProduceResponseHandler<'_> {
             AttemptResult::NotSent { cause } => Arc::clone(cause),
         };
 
-        // Without idempotence, each attempt that gets no answer may be another copy in the log, so
-        // `retries` must limit all of them.
+        // Without idempotence, each attempt that gets no answer may be another copy in the log. So
+        // such an attempt always counts against `retries`, even if it was an early one.
         let may_be_exempt_from_retries = sent.batch.sequence.is_some() || result.code().is_some();
         if may_be_exempt_from_retries {
             sent.batch.early_attempts.note_failure(now);

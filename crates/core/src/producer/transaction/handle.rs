@@ -116,8 +116,9 @@ impl TransactionHandle {
         }
     }
 
-    /// Ends the prepared transaction, if there is one: commits it if it is `decided`, and aborts
-    /// any other. Returns whether it is committed.
+    /// Ends the prepared transaction: commits it if its producer id and epoch equal `decided`, and
+    /// aborts it otherwise. Returns whether it was committed, or `None` if there is no prepared
+    /// transaction.
     pub async fn complete(
         &self,
         decided: Option<ProducerIdentity>,

@@ -28,10 +28,17 @@ type ProducerTurn<'a> = Turn<'a, ProducerState>;
 /// transactional.id after a week.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
 
-/// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the
-/// coordinator mistakes a delayed copy for a newer producer, and fences this one. A copy that
-/// arrives within the pause does no harm (behaviour transactions_20).
+/// The pause before the producer retries its first InitProducerId, if that got no response.
+///
+/// The first InitProducerId carries no epoch. If the unanswered request is only delayed, and
+/// reaches the coordinator after the retry, the coordinator takes it for a newer producer and
+/// fences us. The pause gives it time to arrive before the retry, when it does no harm (behaviour
+/// transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
+
+/// A coordinator counts as fast once it has answered EndTxn within this time, which is half of the
+/// pause that the `MarkerWatch` tries to avoid.
+const FAST_END_MAX: Duration = CONCURRENT_BACKOFF.checked_div(2).unwrap();
 
 /// The failures since the last successful request.
 #[derive(Debug, Default)]
@@ -61,9 +68,10 @@ pub(in crate::producer) struct TransactionManager {
     accumulator: Arc<RecordAccumulator>,
     max_block: Duration,
     features: TransactionFeatures,
-    /// The producer id and epoch. [`ProducerState`] has none while the epoch is being raised, so
-    /// that the Sender waits.
-    identity: Option<ProducerIdentity>,
+    /// The producer id and epoch that the coordinator has assigned last. `None` only until the
+    /// first InitProducerId has succeeded. The copy in [`ProducerState`] is also `None` while the
+    /// epoch is being raised, so that the Sender waits.
+    last_identity: Option<ProducerIdentity>,
     renew_at: Instant,
     /// The offsets in the open transaction.
     accepted_offsets: Vec<Arc<TransactionOffsets>>,
@@ -82,7 +90,7 @@ impl TransactionManager {
             accumulator,
             max_block: config.max_block,
             features: TransactionFeatures::default(),
-            identity: None,
+            last_identity: None,
             renew_at: Instant::FAR_FUTURE,
             accepted_offsets: Vec::new(),
             submitted: None,
@@ -127,7 +135,10 @@ impl TransactionManager {
     }
 
     fn fail_transaction(&self, failure: TransactionFailure, turn: &mut ProducerTurn<'_>) {
-        turn.state.transaction.needs_new_epoch |= turn.state.transaction.started_at.is_some();
+        // If a broker may know the transaction, one of its requests may still be on its way, and
+        // must not affect the next transaction. See `check_epoch`.
+        let is_known_to_broker = turn.state.transaction.started_at.is_some();
+        turn.state.transaction.needs_new_epoch |= is_known_to_broker;
         self.handle.update(|calls| calls.fail(failure));
     }
 
@@ -153,12 +164,13 @@ impl TransactionManager {
             turn.poll_again = true;
         }
 
-        // Below TV2, an in-flight request that adds partitions or offsets could reopen the
-        // transaction after it has ended.
+        // A transaction that will be aborted needs no more partitions or offsets. But below TV2, an
+        // addition that is in flight could reopen the transaction after its end. So there we cancel
+        // only an unsent request, and otherwise wait for the response.
         let is_obsolete = |SubmittedRequest { token, request }: &mut SubmittedRequest| {
-            handling == RecordHandling::Discard
-                && request.is_addition()
-                && (turn.state.settings.is_v2 || turn.client.asked_node(*token).is_none())
+            let is_in_flight = turn.client.asked_node(*token).is_some();
+            let can_cancel = turn.state.settings.is_v2 || !is_in_flight;
+            handling == RecordHandling::Discard && request.is_addition() && can_cancel
         };
         if let Some(obsolete) = self.submitted.take_if(is_obsolete) {
             turn.client.cancel(obsolete.token);
@@ -213,7 +225,10 @@ impl TransactionManager {
                 return Some(TxnRequest::End { commits: *phase == Phase::Committing });
             }
             // No broker knows the transaction, so it needs no EndTxn.
-            Phase::Committing | Phase::Aborting => self.end_transaction(false, turn),
+            Phase::Committing | Phase::Aborting => {
+                let is_committed_by_coordinator = false;
+                self.end_transaction(is_committed_by_coordinator, turn);
+            }
             // Abort now, without waiting for the application, which may be busy for a long time.
             // Below transaction version 2, the coordinator's own abort would fence this producer.
             Phase::AbortableError(_) if turn.state.is_transaction_overdue(turn.now) => {
@@ -279,7 +294,7 @@ impl TransactionManager {
         }
 
         let unsent =
-            UnsentRequest::new(request.build(settings, self.identity), Instant::FAR_FUTURE);
+            UnsentRequest::new(request.build(settings, self.last_identity), Instant::FAR_FUTURE);
         let unsent = UnsentRequest { lane: Lane::Transaction, ..unsent };
         let token = turn.client.submit(request.target(settings), unsent, turn.now);
         self.submitted = Some(SubmittedRequest { token, request });
@@ -294,9 +309,9 @@ impl TransactionManager {
         self.failed = FailedAttempts::default();
         self.renew_at = turn.now + RENEWAL_INTERVAL;
 
-        let is_first_init = self.identity.is_none();
+        let is_first_init = self.last_identity.is_none();
         if let Some(identity) = response.identity {
-            self.identity = Some(identity);
+            self.last_identity = Some(identity);
             turn.state.set_identity(identity);
             turn.state.transaction.needs_new_epoch = false;
         }
@@ -332,10 +347,12 @@ impl TransactionManager {
             }
             TxnRequest::End { commits } => {
                 settings.is_coordinator_fast |=
-                    transaction.ending_at.is_some_and(|at| turn.now - at < CONCURRENT_BACKOFF / 2);
+                    transaction.ending_at.is_some_and(|at| turn.now - at < FAST_END_MAX);
 
-                // Hold the next transaction's batches until the `MarkerWatch` finds that the
-                // markers are written.
+                // With TV2, a batch that arrives before the markers are written makes its leader
+                // sleep for 20 ms. So hold the next transaction's batches until the `MarkerWatch`
+                // finds the markers written. With a slow coordinator, asking it about the markers
+                // would cost more time than it saves.
                 if settings.is_v2 && settings.is_coordinator_fast {
                     transaction.held_until = turn.now + CONCURRENT_BACKOFF;
                 }
@@ -366,16 +383,23 @@ impl TransactionManager {
             TransactionProgress { needs_new_epoch, held_until, ..TransactionProgress::default() };
         self.check_epoch(turn);
 
-        // An abort also waits for the new epoch, so that it reports a fenced producer.
-        if is_committed || turn.state.identity().is_some() {
-            self.handle.update(|calls| {
-                // After an abort at the timeout, the error stays until the application has aborted
-                // too.
-                if is_committed || !matches!(calls.phase, Phase::AbortableError(_)) {
-                    calls.finish(Phase::Ready);
-                }
-            });
+        if is_committed {
+            return self.handle.update(|calls| calls.finish(Phase::Ready));
         }
+
+        // If `check_epoch` has asked for a new epoch, the abort waits for it, so that it can report
+        // a fenced producer. After InitProducerId, `next_request` calls this function again.
+        if turn.state.identity().is_none() {
+            return;
+        }
+
+        self.handle.update(|calls| {
+            // If the driver has aborted by itself at the timeout, the error stays until the
+            // application has aborted too.
+            if !matches!(calls.phase, Phase::AbortableError(_)) {
+                calls.finish(Phase::Ready);
+            }
+        });
     }
 
     fn handle_error(
@@ -392,8 +416,9 @@ impl TransactionManager {
         let may_be_empty =
             !settings.is_v2 && transaction.partitions.is_empty() && transaction.groups.is_empty();
 
-        // Only an id without an open transaction expires. InitProducerId then gets a new producer
-        // id, or is fenced by a successor.
+        // This error means that the transactional.id has expired. That happens only without an open
+        // transaction, so there is nothing to abort. With librdkafka's behaviour the producer then
+        // goes on: InitProducerId gets it a new producer id, unless a successor has taken over.
         let has_expired =
             settings.survives_id_expiry && code == ErrorCode::INVALID_PRODUCER_ID_MAPPING;
 
@@ -433,7 +458,7 @@ impl TransactionManager {
             }
             ErrorEffect::Abortable => self.fail_transaction(failure, turn),
             // The permission may be granted later, so `init` can be called again.
-            ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => {
+            ErrorEffect::Fatal if lacks_rights && self.last_identity.is_none() => {
                 self.handle.update(|calls| {
                     calls.set_result(Err(TransactionError::NotAuthorized(failure)));
                     calls.phase = Phase::Uninitialized;
@@ -469,7 +494,7 @@ impl TransactionManager {
                     );
                 }
 
-                match self.identity {
+                match self.last_identity {
                     None => Some(FIRST_INIT_PAUSE),
                     // The first retry is immediate, and later ones back off.
                     Some(_) if self.failed.count == 0 => Some(Duration::ZERO),
@@ -593,6 +618,8 @@ impl RequestManager<ProducerState> for TransactionManager {
                 if request.needs_confirmed_coordinator(response.code, &turn.state.settings)
                     && !completion.is_coordinator_confirmed() =>
             {
+                // A former coordinator may have answered, so look the coordinator up again. The
+                // result comes back under the same token, so the request counts as submitted again.
                 self.submitted = Some(SubmittedRequest { token: completion.token, request });
                 turn.client.confirm_coordinator(completion, turn.now);
             }
@@ -600,7 +627,8 @@ impl RequestManager<ProducerState> for TransactionManager {
             Err(failure) => self.handle_failure(&completion, &failure, turn),
         }
 
-        // An attempt is repeated only if its result leaves the outcome open.
+        // Only `retry` raises the count of failures. It is called only if the result leaves the
+        // outcome open, so a commit that was sent and is retried may have succeeded.
         let is_repeated = self.failed.count > earlier_failures;
         if is_sent_commit && is_repeated {
             self.failed.may_have_committed = true;

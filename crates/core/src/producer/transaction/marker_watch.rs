@@ -24,8 +24,8 @@ const ASK_INTERVAL: Duration = Duration::from_millis(1);
 /// pause, and markers often need less.
 const QUICK_REPEATS: u32 = 16;
 
-/// Asks for the state of the previous transaction while records are held. It only saves time: any
-/// error releases the records.
+/// Asks the coordinator for the state of the previous transaction while records are held. Holding
+/// them is only an optimization, so any error releases them.
 #[derive(Debug)]
 pub(in crate::producer) struct MarkerWatch {
     accumulator: Arc<RecordAccumulator>,

@@ -508,6 +508,7 @@ impl TransactionOffsets {
     pub(crate) fn recreation_failure(&self) -> Option<TransactionFailure> {
         let cluster =
             self.consumer_metadata.as_ref().map(|metadata| Arc::clone(&metadata.view().cluster));
+        // Offsets with different ids for one topic name also show a recreation.
         let mixed = TopicIds::ambiguous(
             self.offsets.iter().map(|consumed| (&consumed.partition.topic, consumed.topic_id)),
         );

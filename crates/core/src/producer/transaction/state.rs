@@ -112,7 +112,8 @@ pub(super) struct TransactionCalls {
     pub(super) offsets: VecDeque<Arc<TransactionOffsets>>,
     /// Whether the driver aborts the transaction by itself if the commit in progress fails.
     is_abandoned: bool,
-    /// Why that commit has failed. The application gets it after the abort.
+    /// Why the commit has failed that the driver is aborting by itself. The application gets this
+    /// error after the abort.
     pub(super) unreported: Option<TransactionFailure>,
     /// The end of the last transaction that has begun. None if it is still open, has sent no
     /// request, or was aborted before its timeout.
@@ -194,8 +195,8 @@ impl TransactionCalls {
         true
     }
 
-    /// Aborts the transaction, now or when its commit has failed. Returns whether the abort has
-    /// begun.
+    /// Aborts the open transaction. If a commit is in progress, the abort begins only if that
+    /// commit fails. Returns whether the abort has begun now.
     pub(super) fn abandon(&mut self) -> bool {
         let mut failed_commit = None;
         match &self.phase {
@@ -262,8 +263,8 @@ impl TransactionCalls {
         use TransactionPhase::{AbortableError, Committing, InTransaction, Preparing};
         match self.phase {
             InTransaction | Preparing => self.finish(AbortableError(failure)),
-            // A commit returns only when all its records have their results (behaviour
-            // transactions_05).
+            // Do not end the call yet: a failed commit returns only when all its records have their
+            // results (behaviour transactions_05). The manager then calls `report_error`.
             Committing => {
                 self.phase = AbortableError(failure);
                 if self.is_abandoned {
