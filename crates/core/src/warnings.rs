@@ -14,9 +14,10 @@
 //! streak after a success. Only a report can cause a warning, so work that is abandoned needs no
 //! cleanup. An attempt that hangs is reported by the timers of its connection.
 //!
-//! All work with the same [`Activity`] shares one line, such as "cannot fetch orders-0 and 999
-//! more". Work that the last line did not include gets a new line early, but not within ten seconds
-//! of the last one.
+//! All work with the same [`Activity`] shares one warning, such as "cannot fetch orders-0 and 999
+//! more". If a subject that the last warning did not cover has failed for long enough, it is
+//! reported without waiting for the minute. But two warnings for one activity are always at least
+//! ten seconds apart.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -197,8 +198,8 @@ pub struct Warnings {
 pub(crate) struct FailingRead {
     pub(crate) text: Arc<str>,
     pub(crate) since: Instant,
-    /// Successes are not reported. So the trouble is over when a further failure would begin a new
-    /// streak.
+    /// When to assume that the work has recovered, if no further failure comes. An owner ends its
+    /// streak after a success, but does not tell the [`Warnings`].
     pub(crate) expires_at: Instant,
 }
 
@@ -242,8 +243,9 @@ impl FailingWork {
     }
 }
 
-/// Limits the memory for work that recovers before it causes a warning. Further subjects still
-/// warn, but replace others in the count.
+/// The maximum number of failing subjects that are remembered for one activity. Only a warning
+/// removes old subjects, so work that always recovers in time would otherwise fill the memory. At
+/// the limit, each report evicts one subject, so the number in "and N more" may be too low.
 const SUBJECTS_MAX: usize = 100_000;
 
 impl Warnings {
@@ -268,7 +270,9 @@ impl Warnings {
         span.first_at
     }
 
+    /// The time after which a further failure starts a new streak.
     fn streak_ends_at(&self, last_failure_at: Instant) -> Instant {
+        // Allow twice the longest backoff, because jitter can make a pause longer than its setting.
         last_failure_at + WARNING_DELAY + self.backoff_max + self.backoff_max
     }
 
