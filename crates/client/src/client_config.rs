@@ -186,12 +186,15 @@ impl<C: SetByName> Settings<C> {
             return Ok(());
         }
 
+        // Keep the original text of a value with references such as `${file:...}`, so that a
+        // password can be read again after a failed login.
         let resolved = Secret::new(self.providers.resolve(value)?);
         let has_references = resolved.expose() != value;
         let unresolved = has_references
             .then(|| UnresolvedValue { text: value.into(), providers: self.providers.clone() });
 
-        if !self.security.set(key, resolved.expose(), unresolved) {
+        let is_security_setting = self.security.set(key, resolved.expose(), unresolved);
+        if !is_security_setting {
             self.config.set_by_name(key, resolved.expose())?;
             self.names.push(key.to_owned());
         }
@@ -231,6 +234,8 @@ pub(crate) trait SetByName {
     fn derive_defaults(&mut self, _names: &[String]) {}
 }
 
+/// Implements [`SetByName`]. The closure returns the settings that all clients have, and the
+/// optional method overrides `derive_defaults`.
 macro_rules! set_by_name {
     ($config:ty, |$this:ident| $client:expr $(, $method:item)?) => {
         impl SetByName for $config {

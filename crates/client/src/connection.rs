@@ -71,8 +71,9 @@ pub(crate) async fn run<C: Connector>(
 
     let Err(error) = serve.await else { return };
     let event = channels.explain_tls_failure(connection, &error).unwrap_or_else(|| {
-        // The client uses these two error kinds when it rejects data itself. The operating system
-        // never returns them.
+        // The client uses the kinds `Other` and `InvalidData` when it rejects data itself, and the
+        // operating system never returns them. Every other kind means that the peer or the network
+        // has ended the connection.
         let is_hang_up = !matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidData);
         Event::Disconnected { connection, reason: error.to_string(), is_hang_up }
     });
@@ -169,6 +170,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         report(self.events, Event::Progressed { connection: self.id }).await
     }
 
+    /// Returns the next complete frame. Until the handshake is done, [`MAX_HANDSHAKE_FRAME`] limits
+    /// its size too.
     fn next_frame(&mut self, max_frame: usize) -> io::Result<Option<Bytes>> {
         if self.outbox.is_handshake_done || max_frame <= MAX_HANDSHAKE_FRAME {
             return self.inbox.next_frame(max_frame).map_err(io::Error::other);
@@ -236,8 +239,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         // The future has no state, so it can be recreated for each poll.
         match ready!(pin!(self.stream.read_buf(self.inbox.make_room())).poll(cx)) {
             Ok(0) => {}
-            // TLS without close_notify. Frames have a length, so an attacker cannot shorten one
-            // unnoticed.
+            // A TLS stream that ends without close_notify counts as an ordinary close. That is safe
+            // because frames have a length, so an attacker cannot shorten one unnoticed.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
             result => return Poll::Ready(result.map(drop)),
         }
@@ -289,6 +292,7 @@ impl Outbox {
         }
     }
 
+    /// Fills `slices` with the first chunks, and returns their number.
     fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>; MAX_SLICES]) -> usize {
         let mut count = 0;
         for (slot, chunk) in slices.iter_mut().zip(&self.chunks) {

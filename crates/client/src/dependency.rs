@@ -63,9 +63,9 @@ where
     let result = call.await.map_err(E::into_dependency_error);
 
     with_open_waits(|waits| {
-        // Calls that overlap count as one. Otherwise the answers of a healthy dependency would hide
-        // that another one hangs. The two references of the last call are the counter itself and
-        // `_mark`.
+        // Calls that overlap count as one, so only the end of the last one is reported. Otherwise
+        // the answers of a healthy dependency would hide that another one hangs. For the last call,
+        // two references remain: the counter itself and `_mark`.
         let is_last = Arc::strong_count(&waits.dependencies) == 2;
         if is_last {
             let is_outage = result.as_ref().is_err_and(|error| error.bad_record.is_none());
@@ -162,7 +162,8 @@ pub(crate) struct RecordName {
 
 pub(crate) fn write_with_sources(error: &dyn Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     write!(f, "{error}")?;
-    // The marks only tell the processor whom to blame.
+    // Skip `BadRecord` and `Unavailable`. They only tell the processor whom to blame, and add
+    // nothing to the text.
     std::iter::successors(error.source(), |&cause| cause.source())
         .filter(|source| !source.is::<BadRecord>() && !source.is::<Unavailable>())
         .try_for_each(|source| write!(f, ": {source}"))
@@ -261,6 +262,8 @@ impl OpenWaits {
     /// Runs `poll`, and counts the marks that it creates in `waits`.
     #[inline]
     pub(crate) fn collect<T>(waits: &mut Option<Self>, poll: impl FnOnce() -> T) -> T {
+        // Restore the previous value afterwards, because a handler may itself run another
+        // processor.
         let outer = CURRENT.replace(Some(waits.take().unwrap_or_default()));
         let polled = poll();
         *waits = CURRENT.replace(outer);

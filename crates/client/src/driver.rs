@@ -53,7 +53,7 @@ const YIELDS_WHEN_LATE: usize = 3;
 #[derive(Clone, Debug)]
 pub(crate) struct DriverHandle {
     /// A semaphore without permits, which is closed when the driver ends. A watch channel would
-    /// wake its waiters in random order.
+    /// wake its waiters in random order, so a simulation would not be repeatable.
     alive: Arc<Semaphore>,
 }
 
@@ -190,7 +190,8 @@ fn spawn_task(machine: &Machine, task: impl Future<Output = ()> + Send + 'static
     machine.spawn(&tokio::runtime::Handle::current(), task).abort_handle()
 }
 
-/// A panic in a codec fails only its batch. The job contains the error.
+/// Runs a job, so that a panic in a codec fails only its batch and not the driver. The job itself
+/// carries the error to the engine.
 fn run_catching_panics(job: &mut dyn Job) {
     let _ = catch_unwind(AssertUnwindSafe(|| job.run()));
 }
@@ -296,6 +297,7 @@ impl<E: Engine, C: Connector> Driver<E, C> {
             signal.poll_notified(cx).map(|()| None)
         });
 
+        // `first` is None if a signal or the deadline has ended the wait.
         let first = tokio::select! {
             biased;
             event = wake => event,

@@ -37,8 +37,8 @@ pub fn producer_core(producer: &Producer) -> &ProducerShared {
     &producer.shared
 }
 
-/// Like [`Producer::try_send`], for a record that has already waited for this part of
-/// delivery.timeout.ms.
+/// Like [`Producer::try_send`], for a record that has already waited in the caller's queue. That
+/// time, `age`, counts against delivery.timeout.ms.
 #[inline]
 pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Result<Delivery> {
     if age.is_zero() {
@@ -48,8 +48,8 @@ pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Resul
     }
 }
 
-/// Requests the missing metadata of a topic. Returns the error that [`Producer::try_send`] has for
-/// it.
+/// Requests the missing metadata of a topic without waiting. Returns the error for a record that
+/// needs it now: the topic's last error, or else `WouldBlock`.
 pub fn request_metadata(producer: &Producer, topic: &str) -> Error {
     producer.request_metadata(topic, None)
 }
@@ -72,7 +72,7 @@ pub fn commit(
 ) -> impl Future<Output = Result<CommitErrors>> + Send + use<> {
     let pending = control.handle.commit_per_partition(offsets, now(control));
     let control = control.clone();
-    async move { control.unless_refused(pending).await? }
+    async move { control.unless_login_fails(pending).await? }
 }
 
 /// Returns the topic and the assignment from which a record was read.
@@ -86,6 +86,8 @@ pub fn record_origin(record: &ConsumerRecord) -> RecordOrigin {
 pub struct FetchedRecords {
     records: ConsumerRecords,
     cursor: Cursor,
+    /// The offset after the last record. Transaction markers can follow it, so
+    /// `records.next_offset` may be higher.
     records_end: Option<i64>,
 }
 
@@ -107,8 +109,11 @@ impl Iterator for FetchedRecords {
         let next = self.cursor.next(&self.records);
         let next_offset = match &next {
             Some(Err(_)) => return next,
-            Some(Ok(record)) if Some(record.offset + 1) != self.records_end => record.offset + 1,
-            _ => self.records.next_offset,
+            Some(Ok(record)) => {
+                let is_last_record = self.records_end == Some(record.offset + 1);
+                if is_last_record { self.records.next_offset } else { record.offset + 1 }
+            }
+            None => self.records.next_offset,
         };
         if self.records.origin.advance_stream(next_offset) { next } else { None }
     }

@@ -68,8 +68,9 @@ impl Machine {
         std::thread::available_parallelism().map_or(1, NonZero::get)
     }
 
-    /// Whether the driver may run short jobs itself. Most jobs of a simulation are short, so it
-    /// often says no. They then take a random time and overtake each other, as large ones do.
+    /// Whether the driver may run a short job on its own thread. In a simulation nearly all jobs
+    /// are short, so half of the answers are no. Those jobs then take a random time and overtake
+    /// each other, as large ones do in production.
     pub(crate) fn allows_inline_jobs(&self) -> bool {
         #[cfg(feature = "simulation")]
         if let Some(world) = &self.world {

@@ -70,7 +70,7 @@ impl MetadataWatch {
     /// logged in before, its logins must fail for two minutes. Dropping the future has no effect.
     pub async fn authentication_failed(&self) -> Error {
         if self.clock.process.is_forked() {
-            return fork_error(false);
+            return fork_error();
         }
 
         let mut watch = AuthenticationWatch::new(&self.handle);
@@ -132,7 +132,7 @@ impl MetadataWatch {
 }
 
 /// Waits for a call, unless TLS or the login fails at all brokers first (behaviour security_30).
-pub(crate) async fn unless_refused<T>(
+pub(crate) async fn unless_login_fails<T>(
     metadata: &MetadataHandle,
     call: impl Future<Output = T>,
 ) -> Result<T> {

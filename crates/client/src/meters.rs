@@ -93,7 +93,8 @@ impl DriverMeter {
     }
 
     pub(crate) fn record_turn(&mut self, now: Instant) {
-        // Neither total may go backwards, or the subtractions below would panic.
+        // The driver's runtime has a single worker, with the index 0. Neither total may go
+        // backwards, or the subtractions below would panic.
         let busy = self.runtime.worker_total_busy_duration(0).max(self.busy);
         let idle = (now - Instant::ORIGIN).saturating_sub(busy).max(self.idle);
 

@@ -37,17 +37,17 @@ impl Process {
     /// A fatal error that names the fork.
     #[inline]
     pub fn check(self) -> Result<()> {
-        if self.is_forked() { Err(fork_error(false)) } else { Ok(()) }
+        if self.is_forked() { Err(fork_error()) } else { Ok(()) }
     }
 }
 
-/// The error of a client or a delivery in the child of a `fork`. The parent may still send a record
-/// that was queued.
+/// The error of a client or a delivery in the child of a `fork`. If it concerns queued records, the
+/// caller marks it as maybe written, because the parent may still send them.
 #[cold]
-pub(crate) fn fork_error(maybe_written: bool) -> Error {
+pub(crate) fn fork_error() -> Error {
     let text = "the client was created before a fork, and works only in the parent process: \
         create a new client after the fork";
-    Error::new(ErrorKind::Closed, text).fatal(true).with_maybe_written(maybe_written)
+    Error::new(ErrorKind::Closed, text).fatal(true)
 }
 
 #[cfg(unix)]

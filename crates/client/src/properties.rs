@@ -89,6 +89,7 @@ pub(crate) fn set_all<B, K: AsRef<str>, V: AsRef<str>>(
     set: impl Fn(B, &str, &str) -> B,
 ) -> B {
     let mut properties: Vec<_> = properties.into_iter().collect();
+    // The sort is stable, so the other settings keep their order.
     properties.sort_by_key(|(key, _)| !key.as_ref().starts_with(config_providers::PREFIX));
     properties
         .iter()

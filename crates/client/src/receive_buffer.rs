@@ -27,8 +27,8 @@ pub(crate) struct ReceiveBuffer {
     /// The buffers of the last large frames, oldest first. Each is free when the application has
     /// dropped its records.
     ring: VecDeque<BytesMut>,
-    /// A length field may be wrong. So only complete frames decide how much memory is allocated in
-    /// advance.
+    /// The size of the largest complete frame so far. A length field may be wrong, so memory is
+    /// allocated in advance only for a frame of up to twice this size.
     largest_frame: usize,
 }
 
@@ -78,7 +78,9 @@ impl ReceiveBuffer {
     }
 
     fn take_buffer(&mut self, capacity: usize) -> BytesMut {
-        // A buffer can reclaim more than its unused end only if its frame was dropped.
+        // Find a buffer whose frame the application has dropped. The ring holds only the unused end
+        // of each allocation, so reclaiming one byte more than that succeeds only if the rest is
+        // free.
         let free =
             self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
         let free = free.and_then(|index| self.ring.remove(index));

@@ -74,6 +74,8 @@ impl Admin {
     /// Returns the id and the brokers of the cluster.
     pub fn describe_cluster(&self) -> AdminRequest<ClusterDescription, DescribeClusterOptions> {
         AdminRequest::new(self, async move |call: Call| {
+            // Metadata does not list fenced brokers, so it is no fallback if the caller asks for
+            // them.
             let mut cluster = match describe(&call).await {
                 Err(error)
                     if error.kind() == ErrorKind::Unsupported
@@ -140,6 +142,7 @@ impl Admin {
             updates.into_iter().map(|(name, update)| (name.into(), update)),
             |updates, options| {
                 let updates = updates.into_iter().map(|(feature, update)| {
+                    // The codes are those of Kafka's `FeatureUpdate.UpgradeType`.
                     let (upgrade_type, max_version_level) = match update {
                         FeatureUpdate::Upgrade(level) => (1, level),
                         FeatureUpdate::SafeDowngrade(level) => (2, level),
@@ -162,7 +165,8 @@ impl Admin {
             |names, response| {
                 ItemError::check(response.error_code, response.error_message)?;
 
-                // Version 2 has no results for single features.
+                // From version 2 on, the response has only the error above, so all features have
+                // succeeded.
                 let mut results = BTreeMap::new();
                 if response.results.is_empty() {
                     results.extend(names.iter().map(|name| (name.clone(), Ok(()))));
@@ -195,7 +199,8 @@ async fn describe(call: &Call) -> Result<ClusterDescription> {
         is_fenced: broker.is_fenced,
     });
 
-    // The operations are a bit field in which bit n stands for the operation with code n.
+    // The operations are a bit field in which bit n stands for the operation with code n. Bit 31 is
+    // left out, because it means that the broker has omitted the field.
     let allowed =
         (0..31).filter(|code: &i8| response.cluster_authorized_operations & (1 << *code) != 0);
     Ok(ClusterDescription {
@@ -208,6 +213,7 @@ async fn describe(call: &Call) -> Result<ClusterDescription> {
 
 /// The fallback for brokers before Kafka 2.8, which do not have DescribeCluster.
 async fn describe_with_metadata(call: &Call) -> Result<ClusterDescription> {
+    // An empty list of topics asks only for the brokers.
     let metadata = call.metadata(Some(Vec::new())).await?;
     let brokers = metadata.brokers.into_iter().map(|node| BrokerDescription {
         id: node.node_id,

@@ -71,6 +71,8 @@ impl ConfigResource {
         })
     }
 
+    /// Only a broker itself knows all its settings and its loggers. Any broker can answer for the
+    /// other resources.
     fn route() -> ItemRoute<Self> {
         ItemRoute::new(
             |resource: &Self| match resource {
@@ -194,7 +196,7 @@ pub struct ConfigAlteration {
     changes: Vec<(String, AlterConfigOp, Option<Secret>)>,
 }
 
-/// In the order of Kafka's codes.
+/// The variants are in the order of Kafka's codes, because `as i8` converts them.
 #[derive(Clone, Copy, Debug)]
 enum AlterConfigOp {
     Set,

@@ -77,8 +77,8 @@ impl Admin {
         &self,
         token: NewDelegationToken,
     ) -> AdminRequest<DelegationToken> {
-        // Empty texts stand for the caller. Null would do that too, but brokers before Kafka 3.3
-        // have no version that can encode it.
+        // An empty owner means that the caller owns the token. Null would mean the same, but the
+        // request versions of brokers before Kafka 3.3 cannot encode it.
         let (owner_type, owner_name) =
             token.owner.as_deref().map(split_principal).unwrap_or_default();
         let renewers = token.renewers.iter().map(|renewer| {
@@ -165,6 +165,7 @@ impl Admin {
     }
 }
 
+/// Copies an HMAC for a request, into memory that is overwritten when it is dropped.
 fn secret_bytes(hmac: &[u8]) -> Bytes {
     Bytes::from_owner(SecretBytes::new(hmac.to_vec()))
 }

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::error::{Error, ErrorKind, Result};
 
-/// How long to wait for a leader that has just died. Longer than broker.session.timeout.ms, after
-/// which another replica leads.
+/// How long to wait for the end offsets of a partition whose leader has just died. It is longer
+/// than the default broker.session.timeout.ms, after which another replica becomes the leader.
 const END_OFFSET_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The result of [`Admin::describe_group_lag`].
@@ -167,6 +167,8 @@ impl GroupLag {
         self.summary().is_partial()
     }
 
+    /// Lists the partitions that have a committed offset or an owner.
+    /// [`with_ends`](Self::with_ends) adds their log offsets later.
     fn without_ends(GroupProgress { description, offsets }: GroupProgress) -> Self {
         let mut partitions: BTreeMap<_, PartitionLag> = BTreeMap::new();
         for (partition, committed) in offsets.iter().flatten() {
@@ -193,7 +195,8 @@ impl GroupLag {
                 TopicPartition::new(Arc::clone(&topic), 0)..=TopicPartition::new(topic, i32::MAX);
             for (partition, log) in logs.range(all) {
                 // A group that has stopped early has neither a commit nor an assignment in some
-                // partitions. Their records are unread, too.
+                // partitions of its topics. If such a partition has ever had records, add it,
+                // because the group has not read them.
                 if log.end > 0 || self.partitions.contains_key(partition) {
                     let lag = self.partitions.entry(partition.clone()).or_default();
                     lag.start = log.start;
@@ -202,9 +205,9 @@ impl GroupLag {
             }
         }
 
-        if let Some(read) = assigned_topics(&self.description) {
+        if let Some(assigned) = assigned_topics(&self.description) {
             for (partition, lag) in &mut self.partitions {
-                lag.is_topic_unassigned = !read.contains(&*partition.topic);
+                lag.is_topic_unassigned = !assigned.contains(&*partition.topic);
             }
         }
 
@@ -319,6 +322,7 @@ async fn log_ranges(
     let (starts, ends) = tokio::try_join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest))?;
 
     let mut logs = BTreeMap::new();
+    // Both results are in the order of `available`.
     for ((partition, end), (_, start)) in ends.into_iter().zip(starts) {
         let end = match end {
             Ok(Some(end)) => end,
@@ -328,7 +332,13 @@ async fn log_ranges(
                 continue;
             }
         };
-        let start = start.map_err(|error| errors.push(error)).unwrap_or_default();
+        let start = match start {
+            Ok(start) => start,
+            Err(error) => {
+                errors.push(error);
+                None
+            }
+        };
         logs.insert(partition, LogRange { start, end });
     }
 

@@ -71,8 +71,8 @@ impl Admin {
                     share_lag: start.lag,
                 });
 
-                // A broker without share groups cannot have this group, so GROUP_ID_NOT_FOUND
-                // stands.
+                // A broker that does not support share groups cannot have this one. Drop its error,
+                // so that the caller gets the GROUP_ID_NOT_FOUND of the first round.
                 shared.retain(|_, result| {
                     !result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unsupported)
                 });
@@ -86,6 +86,8 @@ impl Admin {
 
 type OffsetsByGroup<O> = PerItem<String, BTreeMap<TopicPartition, O>>;
 
+/// Joins the description of each group with its offsets. Both lists must have the same groups in
+/// the same order.
 fn combine<O>(
     (described, offsets): (PerItem<String, GroupDescription>, OffsetsByGroup<O>),
     convert: fn(O) -> PartitionProgress,

@@ -276,6 +276,8 @@ impl Admin {
         self.write_offsets(writes.collect(), partitions)
     }
 
+    /// Sends all chunks of a change of offsets at the same time, and returns the results in the
+    /// order of `partitions`.
     fn write_offsets(
         &self,
         writes: Vec<OffsetWrite>,
@@ -301,8 +303,9 @@ impl Admin {
 async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
     let mut described = call.send_items(calls::describe_groups(groups)).await?;
 
-    // Each type has its own request. Both miss a group that changes its type between them, which
-    // happens when its first KIP-848 member joins.
+    // Classic groups and KIP-848 groups are described by different requests. If a group changes its
+    // type between the two, as it does when its first KIP-848 member joins, neither finds it. So
+    // ask once more for the groups that were not found.
     let is_missed = |result: &Result<_>| {
         result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND))
     };

@@ -145,6 +145,7 @@ impl Admin {
                 AlterReplicaLogDirsRequest { dirs: dirs.collect() }
             },
             |replicas, response| {
+                // A request goes to one broker, so all its replicas have the same one.
                 let broker = replicas[0].broker;
                 let results = response.results.into_iter().flat_map(|topic| {
                     of_topic(topic.topic_name, topic.partitions, |one| {
@@ -161,7 +162,8 @@ impl Admin {
 fn log_dirs(response: DescribeLogDirsResponse) -> Result<Vec<LogDirDescription>, ItemError> {
     ItemError::check(response.error_code, None)?;
 
-    // Before version 3, the response has no field for this error.
+    // Before version 3, the response has no top-level error code. A broker then reports a missing
+    // permission by returning no directories.
     if response.results.is_empty() {
         return Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED.into());
     }

@@ -1,9 +1,11 @@
 //! The calls for the logs of partitions.
 
-use milena_core::admin::{ItemCall, ItemError, ItemRoute, calls};
+use milena_core::admin::{CallOptions, ItemCall, ItemError, ItemResults, ItemRoute, calls};
 use milena_core::cluster::TopicPartition;
 use milena_core::requests::{OffsetAndTimestamp, by_topic, of_topic};
-use milena_protocol::messages::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use milena_protocol::messages::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
+};
 
 use super::client::Admin;
 use super::{AdminRequest, ListOffsetsOptions, PerItem};
@@ -51,8 +53,10 @@ impl Admin {
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
     ) -> AdminRequest<PerItem<TopicPartition, Option<i64>>, ListOffsetsOptions> {
-        self.list_offsets_with_timestamps(partitions)
-            .and_then(|all| Ok(all.map(|found| Some(found?.offset))))
+        self.list_offsets_with_timestamps(partitions).and_then(|results| {
+            let offset_of = |found: Option<OffsetAndTimestamp>| found.map(|found| found.offset);
+            Ok(results.map(offset_of))
+        })
     }
 
     /// Like [`list_offsets`](Self::list_offsets), with the timestamp and the leader epoch of each
@@ -75,23 +79,32 @@ impl Admin {
         self.request_items(ItemCall::with_inputs(
             ItemRoute::leaders(),
             offsets,
-            |offsets, options| {
-                let entries = offsets.iter().map(|(at, offset)| {
-                    (at, DeleteRecordsPartition { partition_index: at.partition, offset: *offset })
-                });
-                let topics = by_topic(entries)
-                    .map(|(name, partitions)| DeleteRecordsTopic { name, partitions });
-                DeleteRecordsRequest { topics: topics.collect(), timeout_ms: options.timeout_ms }
-            },
-            |_, response| {
-                let results = response.topics.into_iter().flat_map(|topic| {
-                    of_topic(topic.name, topic.partitions, |log| {
-                        let checked = ItemError::check(log.error_code, None);
-                        (log.partition_index, checked.map(|()| log.low_watermark))
-                    })
-                });
-                Ok(results)
-            },
+            |offsets, options| delete_records_request(&offsets, options),
+            |_, response| Ok(log_start_offsets(response)),
         ))
     }
+}
+
+fn delete_records_request(
+    offsets: &[(TopicPartition, i64)],
+    options: CallOptions,
+) -> DeleteRecordsRequest {
+    let entries = offsets.iter().map(|(partition, offset)| {
+        let entry =
+            DeleteRecordsPartition { partition_index: partition.partition, offset: *offset };
+        (partition, entry)
+    });
+    let topics =
+        by_topic(entries).map(|(name, partitions)| DeleteRecordsTopic { name, partitions });
+    DeleteRecordsRequest { topics: topics.collect(), timeout_ms: options.timeout_ms }
+}
+
+/// Returns the new log start offset of each partition, which the protocol calls the low watermark.
+fn log_start_offsets(response: DeleteRecordsResponse) -> impl ItemResults<TopicPartition, i64> {
+    response.topics.into_iter().flat_map(|topic| {
+        of_topic(topic.name, topic.partitions, |partition| {
+            let checked = ItemError::check(partition.error_code, None);
+            (partition.partition_index, checked.map(|()| partition.low_watermark))
+        })
+    })
 }

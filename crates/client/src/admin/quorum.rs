@@ -74,6 +74,8 @@ impl Admin {
             topic_name: "__cluster_metadata".to_owned(),
             partitions: vec![PartitionData { partition_index: 0 }],
         };
+        // A node that is not the leader reports that in the entry of the partition, so this code
+        // decides about a retry.
         let code_of = |response: &DescribeQuorumResponse| {
             let log = response.topics.first().and_then(|topic| topic.partitions.first());
             log.map_or(response.error_code, |log| log.error_code)

@@ -50,6 +50,7 @@ impl QuotaEntity {
 
     /// Returns the type and the name of each part. The types are `user`, `client-id` and `ip`.
     pub fn parts(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        // The map is sorted by type. Reversing it puts `user` before `client-id`.
         self.0.iter().rev().map(|(entity_type, name)| (entity_type.as_str(), name.as_deref()))
     }
 

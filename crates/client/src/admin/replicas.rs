@@ -150,6 +150,7 @@ impl Admin {
     }
 }
 
+/// Returns for each partition whether a leader was elected. ELECTION_NOT_NEEDED is not an error.
 fn elections(response: ElectLeadersResponse) -> impl ItemResults<TopicPartition, bool> {
     response.replica_election_results.into_iter().flat_map(|topic| {
         of_topic(topic.topic, topic.partition_result, |one| match one.error_code {

@@ -108,8 +108,8 @@ impl Call {
         async move { results.await.map(PerItem) }
     }
 
-    /// The timeout for the broker in the request. It must not be longer than the client waits for
-    /// the response: otherwise the client would repeat a request that the broker is still
+    /// Returns the timeout that the request tells the broker. It must not be longer than the client
+    /// waits for the response: otherwise the client would repeat a request that the broker is still
     /// executing, and get an error such as TOPIC_ALREADY_EXISTS.
     pub(super) fn timeout_ms(&self) -> i32 {
         let timeout = self.timeout().min(self.admin.0.request_timeout);
@@ -145,7 +145,7 @@ impl<T, O> AdminRequest<T, O> {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let call = Box::new(move |with| Box::pin(call(with)) as AdminFuture<T>);
+        let call = Box::new(move |context| Box::pin(call(context)) as AdminFuture<T>);
         Self {
             admin: admin.clone(),
             timeout: admin.0.timeout,
@@ -155,14 +155,15 @@ impl<T, O> AdminRequest<T, O> {
         }
     }
 
-    /// Converts the result.
+    /// Converts the result. The new request has the default timeout and options, so call this
+    /// before setting them.
     pub(super) fn and_then<U>(self, convert: fn(T) -> Result<U>) -> AdminRequest<U, O>
     where
         T: 'static,
         U: 'static,
     {
         let Self { admin, call, .. } = self;
-        AdminRequest::new(&admin, async move |with| convert(call(with).await?))
+        AdminRequest::new(&admin, async move |context| convert(call(context).await?))
     }
 
     /// Sets the timeout, including retries, instead of default.api.timeout.ms.

@@ -102,10 +102,13 @@ impl Admin {
 fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemError> {
     ItemError::check(group.error_code, group.error_message)?;
 
-    let (topology_epoch, parts) =
-        group.topology.map(|topology| (topology.epoch, topology.subtopologies)).unzip();
+    // A group may have no topology, and a topology may have no list of subtopologies.
+    let (topology_epoch, parts) = match group.topology {
+        Some(topology) => (Some(topology.epoch), topology.subtopologies.unwrap_or_default()),
+        None => (None, Vec::new()),
+    };
     let names = |topics: Vec<TopicInfo>| topics.into_iter().map(|topic| topic.name).collect();
-    let subtopologies = parts.flatten().into_iter().flatten().map(|part| SubtopologyDescription {
+    let subtopologies = parts.into_iter().map(|part| SubtopologyDescription {
         id: part.subtopology_id,
         source_topics: part.source_topics,
         repartition_source_topics: names(part.repartition_source_topics),

@@ -19,9 +19,10 @@ use super::client::Admin;
 use super::{AdminRequest, AlterOptions, Call, CreateTopicsOptions, PerItem, known, names};
 use crate::error::{Error, ErrorKind, Result};
 
-/// Before this version, DeleteTopics has the names in another field. All brokers since Kafka 2.8
-/// have it.
+/// The first version of DeleteTopics that accepts topic ids (Kafka 2.8). It also moves the names to
+/// another field.
 const DELETE_WITH_IDS: i16 = 6;
+/// The first version of Metadata in which a topic can be requested by its id.
 const METADATA_BY_ID: i16 = 12;
 
 type DescribedTopics = BTreeMap<String, Result<TopicDescription>>;
@@ -409,6 +410,7 @@ fn creatable(topic: NewTopic) -> CreatableTopic {
     }
 }
 
+/// Asks every broker for the metadata of the new topics, until it shows all their leaders.
 async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -> Result<()> {
     let brokers = call.brokers().await?;
     let created =
@@ -431,6 +433,8 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
             let message = topic.name.map(|name| {
                 format!("topic `{name}` was created, but its leaders are not known yet")
             });
+
+            // This error is retriable, so the broker is asked again until the call times out.
             Err(ItemError::Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message })
         },
     );
@@ -438,7 +442,8 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
     let checked = call.send_items(checks.skip_unreachable_brokers()).await?;
 
     // Unreachable brokers can be skipped, because they cannot give this client stale metadata. But
-    // at least one broker must have confirmed the leaders.
+    // at least one broker must have confirmed the leaders, and a broker whose check has timed out
+    // still fails the call.
     let is_confirmed = checked.iter().any(|(_, result)| result.is_ok());
     for (_, result) in checked {
         if let Err(error) = result
@@ -474,6 +479,7 @@ async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<Descri
         page.topics.into_iter().for_each(|topic| add_page(&mut described, topic));
 
         let Some(next) = page.next_cursor else { break };
+        // Brokers return topics sorted by name, so those before the cursor are complete.
         names.retain(|name| *name >= next.topic_name);
         cursor =
             Some(Cursor { topic_name: next.topic_name, partition_index: next.partition_index });
@@ -482,6 +488,8 @@ async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<Descri
     Ok(described)
 }
 
+/// Adds the partitions of one page to their topic. A topic that has failed on an earlier page keeps
+/// its error.
 fn add_page(described: &mut DescribedTopics, page: DescribeTopicPartitionsResponseTopic) {
     let name = page.name.unwrap_or_default();
     let empty = TopicDescription {

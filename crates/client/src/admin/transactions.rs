@@ -255,6 +255,7 @@ impl Admin {
             ItemRoute::transaction_coordinators(),
             names(ids),
             |id, options| InitProducerIdRequest {
+                // Each request has only one item, so `concat` returns that id.
                 transactional_id: Some(id.concat()),
                 transaction_timeout_ms: options.timeout_ms.max(1),
                 ..Default::default()

@@ -93,7 +93,8 @@ pub struct ConsumerRecord {
     pub(crate) origin: RecordOrigin,
 }
 
-/// The position after handled records, with the poll that has returned them.
+/// The position after handled records. `origin` identifies the assignment and the topic from which
+/// they were read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HandledPosition {
     pub(crate) offset: i64,
@@ -309,8 +310,8 @@ impl ConsumerRecords {
         }
     }
 
-    /// Returns the records of a batch. If polls return it in parts, each continues where the one
-    /// before has stopped.
+    /// Returns the records of a batch. A batch with more than max.poll.records records is returned
+    /// by several polls. They share the decode position, so that it is decompressed only once.
     fn open(&self, batch: &AnyRecordBatch) -> Result<AnyRecords, RecordsError> {
         if let Some(rest) = self.decode_position.get(batch, self.from) {
             return Ok(rest);
@@ -327,6 +328,8 @@ impl ConsumerRecords {
     /// for the application.
     #[cold]
     fn stop_in(&self, batch: &AnyRecordBatch, error: &RecordsError) -> Error {
+        // Decode the batch again to find the offset after its last good record. The result must
+        // stay within this poll.
         let decodable = batch.records(DECOMPRESSED_MAX).into_iter().flatten().map_while(Result::ok);
         let offset =
             decodable.last().map_or(batch.base_offset(), |last| last.offset.saturating_add(1));
@@ -428,6 +431,7 @@ impl Cursor {
                     }
                     return Some(Ok(record));
                 }
+                // The batch has ended, has failed, or has reached the records of a later poll.
                 ended => {
                     self.open = None;
                     self.batch += 1;

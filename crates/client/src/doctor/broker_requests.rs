@@ -50,11 +50,12 @@ const BROKER_SETTINGS: [&str; 16] = [
     "transaction.max.timeout.ms",
     "transaction.two.phase.commit.enable",
 ];
+// Each of these is the first version of its request that has the named feature.
 const JOIN_WITH_INSTANCE_ID: i16 = 5;
 const LIST_GROUPS_WITH_TYPES: i16 = 5;
 const LIST_OFFSETS_WITH_ISOLATION: i16 = 2;
 const OFFSET_FETCH_WITH_GROUP_ERROR: i16 = 2;
-/// This is also the last version for a single group.
+/// Version 7 adds `require_stable`. It is also the last version that asks about a single group.
 const OFFSET_FETCH_WITH_STABLE: i16 = 7;
 const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
@@ -147,7 +148,8 @@ async fn group_details<C: Connector>(
         (GroupProtocol::Consumer, _) => {
             has_consumer_protocol = supports_consumer_protocol(probe, id).await;
         }
-        // A JoinGroup can convert an empty group of another kind, so those get none.
+        // A JoinGroup can turn an empty group of another kind into a classic group. The doctor must
+        // change nothing, so it tries to join only classic and absent groups.
         (
             GroupProtocol::Classic,
             Coordination::NotCoordinator
@@ -165,7 +167,8 @@ async fn group_details<C: Connector>(
     GroupDetails { coordination, trial_join, has_consumer_protocol }
 }
 
-/// Each kind of group has its own request, and the others report that the group does not exist.
+/// Describes a group of any kind. Each kind has its own request, which reports groups of other
+/// kinds as missing, so this tries one after the other.
 async fn describe_group<C: Connector>(
     probe: &mut Probe<C>,
     id: &str,
@@ -206,7 +209,8 @@ async fn describe_group<C: Connector>(
                 let same_instance = group.members.iter().find(|member| is_own(&member.instance_id));
                 let members = group.members.len();
                 return match same_instance {
-                    // The client takes the place of that member.
+                    // That member has left, and the client would take its place. So it neither
+                    // counts nor holds the group.instance.id.
                     Some(member) if member.member_epoch == LEFT_STATIC_MEMBER_EPOCH => {
                         found(GroupKind::Consumer, members - 1, None)
                     }
@@ -309,6 +313,7 @@ async fn committed_offsets<C: Connector>(
     });
     let request = OffsetFetchRequest {
         group_id: id.to_owned(),
+        // If no topic is named, null asks for all offsets of the group.
         topics: (!setup.topics.is_empty()).then(|| topics.collect()),
         require_stable: probe.supports(ApiKey::OffsetFetch, OFFSET_FETCH_WITH_STABLE),
         ..Default::default()
@@ -411,8 +416,8 @@ async fn logs<C: Connector>(
     partitions: &Partitions,
     setup: &Setup,
 ) -> Result<BTreeMap<PartitionName, Result<Log, ErrorCode>>, String> {
-    // In this order, a last stable offset below the high watermark proves an open transaction, even
-    // while producers append records.
+    // Read the high watermark before the last stable offset. In this order, a last stable offset
+    // below the high watermark proves an open transaction, even while producers append records.
     let ends = list_offsets(probe, partitions, LATEST_TIMESTAMP, READ_UNCOMMITTED).await?;
     let stable_ends = list_offsets(probe, partitions, LATEST_TIMESTAMP, READ_COMMITTED).await?;
     let starts = if setup.groups.is_empty() {
@@ -439,7 +444,8 @@ async fn logs<C: Connector>(
         logs.insert(name, log);
     }
 
-    // After an error, the blocked partitions keep the reason above.
+    // Ask for the producers of the blocked partitions. If that fails, they keep the error that was
+    // set above.
     for (name, transaction) in oldest_transactions(probe, blocked).await.unwrap_or_default() {
         if let Some(Ok(log)) = logs.get_mut(&name) {
             log.open_transaction = transaction;

@@ -30,14 +30,16 @@ impl SetByName for ClientSettings {
     fn set_by_name(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         use ConfigError::OfOtherClients;
 
-        // The file of an admin client says nothing about producing or consuming, even if it has
-        // `retries`.
+        // A setting that admin clients have too, such as `retries`, does not show that the
+        // application produces or consumes.
         let is_admin_setting = AdminConfig::default().set(key, value).is_ok();
         match (self.producer.set(key, value), self.member.set(key, value)) {
             (Ok(()), Ok(())) => {}
             (Ok(()), Err(OfOtherClients { .. })) => self.has_producer_setting |= !is_admin_setting,
             (Err(OfOtherClients { .. }), Ok(())) => self.has_consumer_setting |= !is_admin_setting,
             _ if is_admin_setting => {}
+            // Prefer an error about the value to the error that the setting belongs to other
+            // clients.
             (Err(OfOtherClients { .. }) | Ok(()), Err(error)) | (Err(error), _) => {
                 return Err(error);
             }

@@ -41,15 +41,15 @@ enum Progress {
 
 /// The ids of the clusters whose details a visit has asked for.
 type AskedClusters = Arc<Mutex<BTreeSet<Option<String>>>>;
-/// Takes the metadata of an address before its visit ends. The queue is unbounded, because each
-/// visit sends once.
+/// Passes the metadata of an address to the round before its visit ends, so that the visits to the
+/// advertised brokers can start early. The queue can be unbounded, because each visit sends once.
 type ViewSender = mpsc::UnboundedSender<(Address, Arc<BrokerView>)>;
 
 impl<N: Connector + Clone> Gatherer<N> {
     /// Visits the bootstrap addresses, and each advertised address as soon as a broker names it.
-    /// Does not repeat the visits in `kept`.
-    pub(super) async fn probe_all(self: &Arc<Self>, kept: Vec<Visit>) -> ProbeRound {
-        let mut round = ProbeRound { visits: kept, omitted: Vec::new() };
+    /// The visits in `already_settled` are not repeated, but become part of the result.
+    pub(super) async fn probe_all(self: &Arc<Self>, already_settled: Vec<Visit>) -> ProbeRound {
+        let mut round = ProbeRound { visits: already_settled, omitted: Vec::new() };
         let mut tasks = JoinSet::new();
         let asked = AskedClusters::default();
         // The known addresses, with the brokers that should be there.
@@ -142,6 +142,8 @@ impl<N: Connector + Clone> Gatherer<N> {
         Progress::Visited(Box::new(Visit { failure, ..Visit::new(address, None) }))
     }
 
+    /// Connects to one IP address, and asks for everything that the diagnosis needs. `ids` are the
+    /// brokers that are expected there.
     async fn visit(
         self: Arc<Self>,
         mut visit: Visit,

@@ -202,7 +202,10 @@ impl Doctor {
         setup.bootstrap.extend(addresses.filter(|address| seen.insert(address.clone())));
 
         if let Some(tls) = &security.tls {
-            setup.client_certificates = own_certificates(&*tls.disable_resumption().await);
+            // A resumed TLS session skips the certificate. Turn resumption off for the whole run,
+            // so that each probe sees the broker's certificate.
+            let tls_config = tls.disable_resumption().await;
+            setup.client_certificates = own_certificates(&tls_config);
         }
         if let Some(authenticator) = security.authenticator.clone() {
             tokio::spawn(async move { authenticator.keep_fresh().await });
@@ -213,16 +216,20 @@ impl Doctor {
         let tenth = self.timeout / 10;
         let limits = Limits { step_timeout: 4 * tenth, deadline: started_at + 9 * tenth };
         let gatherer = Arc::new(Gatherer { config, network, security, setup, limits });
-        let first = gatherer.probe_all(Vec::new()).await;
+        let nothing_settled = Vec::new();
+        let first = gatherer.probe_all(nothing_settled).await;
 
+        // A second round confirms faults that may be transient. The pause before it takes at most a
+        // fifth of the time, and the round starts only if it can still achieve something.
         let mut second = None;
         let pause = PAUSE_MAX.min(2 * tenth);
+        let second_round_min = tenth / 2;
         if judge::needs_second_round(&gatherer.setup, &first)
-            && Instant::now() + pause + tenth / 2 < limits.deadline
+            && Instant::now() + pause + second_round_min < limits.deadline
         {
             sleep(pause).await;
-            let kept = first.visits.iter().filter(|visit| visit.has_final_failure());
-            second = Some(gatherer.probe_all(kept.cloned().collect()).await);
+            let already_settled = first.visits.iter().filter(|visit| visit.has_final_failure());
+            second = Some(gatherer.probe_all(already_settled.cloned().collect()).await);
         }
 
         Ok(judge::judge(&gatherer.setup, &first, second.as_ref()))

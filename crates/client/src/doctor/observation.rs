@@ -151,8 +151,9 @@ impl Visit {
         self.view.is_none() && self.failure.is_none()
     }
 
-    /// Whether the failure needs no confirmation. A silence has already lasted for a while, and a
-    /// second attempt with a wrong password could lock the account.
+    /// Whether the visit has failed in a way that the second round does not try again. A timeout
+    /// has already lasted for a while, and a second attempt with a wrong password could lock the
+    /// account.
     pub(super) fn has_final_failure(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind != FailureKind::Refused)
     }
@@ -271,7 +272,8 @@ pub(super) struct Certificate {
 }
 
 impl Certificate {
-    /// Leaves out a root after the first certificate: the peer uses its own copy.
+    /// Reads the certificates of a chain. A root CA after the first certificate is left out,
+    /// because the peer checks against its own copy, so the expiry of this one does not matter.
     pub(super) fn of_chain(chain: &[impl AsRef<[u8]>]) -> Vec<Self> {
         let read = |index, der: &[u8]| {
             let fields = CertificateFields::parse(der)?;

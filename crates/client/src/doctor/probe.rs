@@ -54,8 +54,9 @@ impl Limits {
         self.deadline.min(since + self.step_timeout)
     }
 
-    /// Returns the result of a step that has waited from `since` to its deadline. A short wait
-    /// proves nothing.
+    /// Returns the result of a step that has waited from `since` to its deadline. If the end of the
+    /// run has cut the wait to less than three quarters of the step timeout, the silence proves
+    /// nothing, and the step does not count as failed.
     pub(super) fn expire(&self, step: StepKind, since: Instant) -> ProbeError {
         let waited = self.step_deadline(since).saturating_duration_since(since);
         if waited < self.step_timeout * 3 / 4 {
@@ -163,7 +164,10 @@ impl<C: Connector> ProbeTasks<C> {
                     let _ = replies.try_send(reply.0);
                 }
             }
-            SaslCommand::Transmit(parts) => self.transmit(parts.map(|part| part.0).into(), true),
+            SaslCommand::Transmit(parts) => {
+                let is_handshake = true;
+                self.transmit(parts.map(|part| part.0).into(), is_handshake);
+            }
         }
     }
 }
@@ -180,7 +184,8 @@ impl StepLog {
         self.pending.front().copied().unwrap_or(StepKind::Metadata)
     }
 
-    /// Does nothing for a step that a later connection repeats.
+    /// Notes that a step has succeeded. Does nothing unless it is the current step, because a
+    /// reconnect repeats steps that are already done.
     fn complete(&mut self, kind: StepKind) {
         if self.pending.front() == Some(&kind) {
             self.pending.pop_front();
@@ -224,7 +229,8 @@ impl<C: Connector> Probe<C> {
         (HostPort { host, port }, target): (HostPort<'_>, SocketAddr),
         limits: Limits,
     ) -> Self {
-        let mut network = NetworkClient::new(config, 0);
+        let random_seed = 0;
+        let mut network = NetworkClient::new(config, random_seed);
         network.set_nodes(&Cluster::bootstrap([(host, port)]), LogicalTime::ORIGIN);
 
         let pending = [
@@ -333,8 +339,8 @@ impl<C: Connector> Probe<C> {
         Err(self.error.clone().unwrap_or(ProbeError::OutOfTime))
     }
 
-    /// Whether the client can connect or send now. Jumps over a backoff or a throttle: the broker
-    /// enforces that itself.
+    /// Whether the client can connect or send now. To skip a backoff or a throttle, this moves the
+    /// probe's clock to its end. That is harmless, because a broker enforces its throttle itself.
     fn can_progress(&mut self) -> bool {
         let ready_at = self.network.poll_delay(NODE, self.now);
         if ready_at == LogicalTime::FAR_FUTURE {
@@ -435,6 +441,8 @@ impl<C: Connector> Probe<C> {
                     _ => StepFailure::new(step, FailureKind::Refused, reason),
                 };
 
+                // These are the two cases in which a client reconnects as part of a normal
+                // handshake: see `RECONNECTS_MAX`.
                 let may_reconnect = matches!(
                     (cause, self.steps.pending.front()),
                     (DisconnectCause::FirstRequestDropped, Some(_))

@@ -27,6 +27,7 @@ pub(super) const BROKER_RESOURCE: i8 = 4;
 pub(super) const UNKNOWN_MEMBER: &str = "milena-doctor";
 /// Producer ids are counted up from 0, so no producer has this id.
 const UNKNOWN_PRODUCER: i64 = i64::MAX;
+// Each of these is the first version of its request that has the named feature.
 const CLUSTER_WITH_FENCED_BROKERS: i16 = 2;
 const API_VERSIONS_WITH_IDENTITY: i16 = 5;
 const CREATE_TOPICS_WITH_DEFAULTS: i16 = 4;
@@ -44,7 +45,8 @@ pub(super) async fn is_broker<C: Connector>(
 ) -> Option<bool> {
     if view.cluster_id.is_some() && probe.supports(ApiKey::ApiVersions, API_VERSIONS_WITH_IDENTITY)
     {
-        // KIP-1242.
+        // The request names the cluster and the node that we expect, and any other broker responds
+        // with REBOOTSTRAP_REQUIRED (KIP-1242).
         let request = ApiVersionsRequest {
             client_software_name: "milena".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -109,7 +111,8 @@ pub(super) async fn cluster_details<C: Connector>(
     details
 }
 
-/// If the settings cannot be read, the report already says so for min.insync.replicas.
+/// Returns the settings with which these topics refuse some records. An error is ignored, because
+/// the report already mentions it for min.insync.replicas.
 async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> Vec<RecordRule> {
     /// Since Kafka 4.0, every topic refuses timestamps that are more than an hour ahead.
     const DEFAULT_MAX_AHEAD_MS: i64 = 3_600_000;
@@ -149,8 +152,9 @@ async fn count_registered_brokers<C: Connector>(probe: &mut Probe<C>) -> Option<
     response.error_code.is_ok().then_some(response.brokers.len())
 }
 
-/// Also finds out whether the internal topics exist. A Metadata request that names them would make
-/// an old broker create them.
+/// Reads min.insync.replicas and max.message.bytes of all topics. The same request shows whether
+/// the internal topics exist. We cannot ask that with Metadata, because naming them there would
+/// make an old broker create them.
 async fn read_topic_settings<C: Connector>(
     probe: &mut Probe<C>,
     view: &BrokerView,
@@ -221,7 +225,8 @@ async fn topic_access<C: Connector>(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION => {
                 Ok(TopicAccess::Missing)
             }
-            // A user who sees a topic has at least one permission on it.
+            // A user who sees a topic has at least one permission on it. So an empty or negative
+            // bit field means that the broker has not filled it in.
             ErrorCode::NONE if topic.topic_authorized_operations <= 0 => {
                 Err("the broker does not report permissions".to_owned())
             }

@@ -66,8 +66,8 @@ impl DeadLetterTopic {
         let copy =
             Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);
         let queued = self.producer.send(copy);
-        // The dead letter stays in the trace of its record, even if the processor runs in another
-        // one.
+        // Send it with an empty trace context. The producer then keeps the record's own trace
+        // headers, instead of replacing them with the trace in which the processor runs.
         #[cfg(feature = "opentelemetry")]
         let queued =
             opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());

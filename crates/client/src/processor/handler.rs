@@ -95,7 +95,9 @@ impl HandlerError {
         Self::new(cause.into(), FailureOrigin::Dependency)
     }
 
-    /// What the sources of the error prove overrides what the handler has `claimed`.
+    /// Creates an error with the origin that the handler has `claimed`, unless the sources of
+    /// `cause` show another one. For example, the error of a dependency stays an outage even if the
+    /// handler calls it permanent.
     fn new(cause: BoxError, claimed: FailureOrigin) -> Self {
         let bad_record = BadRecord::find_in(&*cause);
         let origin = if with_sources(&*cause).any(<dyn StdError>::is::<ProducerEnded>) {

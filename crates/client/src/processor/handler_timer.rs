@@ -46,8 +46,9 @@ const SILENT_TURNS_MIN: u64 = 500;
 /// A warning is logged if handlers block the thread for half of this time.
 const WARNING_WINDOW: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
-/// If a timeout is noticed later than this, the thread was held up. The executor then gets this
-/// time to notice what has arrived meanwhile.
+/// If a timeout is noticed later than this, the thread was held up, and the response that the
+/// handler waits for may have arrived meanwhile. The timeout is then postponed by this time, so
+/// that the executor can deliver it.
 const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
 
 /// The time for which handlers have blocked the processor's thread.
@@ -173,7 +174,9 @@ impl HandlerTimer {
         self.silent_since_turn = None;
     }
 
-    /// Makes the whole current wait count if the blocked thread can no longer explain it.
+    /// Stops excusing a handler's wait with the blocked thread. If the handler has not been woken
+    /// for a whole timeout and many further turns, it hangs for a reason of its own, so its whole
+    /// current wait counts.
     pub(super) fn check_silence(
         &mut self,
         limits: CallLimits,
@@ -205,7 +208,10 @@ impl HandlerTimer {
         };
 
         let due_at = self.counts_from(blocked) + timeout_of(limits).saturating_sub(used);
-        due_at.max(self.grace_ends_at.unwrap_or(due_at))
+        match self.grace_ends_at {
+            Some(grace_ends_at) => due_at.max(grace_ends_at),
+            None => due_at,
+        }
     }
 
     /// Postpones a timeout that is noticed late, once for each call.

@@ -90,6 +90,7 @@ impl OffsetTracker {
 
         let mut records = Vec::new();
         while self.window.has_polled() {
+            // The window stores nothing for a record, so take the record out of the closure.
             let mut record = None;
             match self.window.admit(|admitted| record = Some(admitted)) {
                 Ok(place) => {

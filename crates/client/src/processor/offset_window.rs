@@ -26,8 +26,8 @@ impl Place {
 
 #[derive(Debug)]
 struct Entry<T> {
-    /// The position when this record and all earlier ones are finished. None if the partition has
-    /// gone back before it.
+    /// The position that may be committed once this record and all earlier ones are finished. None
+    /// if the partition has moved back before this record, so that it will be delivered again.
     position: Option<HandledPosition>,
     /// None when the record is finished.
     work: Option<T>,
@@ -101,7 +101,9 @@ impl<T> OffsetWindow<T> {
                 Err(error)
             }
             None => {
-                // Transaction markers can follow the last record. They need no work.
+                // Transaction markers can follow the last record. They need no work, so extend that
+                // record's position to the end of the poll. If all records are finished already,
+                // the end can be committed at once.
                 let last = match self.entries.back_mut() {
                     Some(entry) => &mut entry.position,
                     None => &mut self.advanced_to,

@@ -41,7 +41,7 @@ pub(super) struct PartitionWork {
     /// The number and the size of the unfinished records.
     pub(super) unfinished: usize,
     bytes: usize,
-    /// The handlers and dead letters in work.
+    /// The number of handlers and dead-letter writes that are running.
     pub(super) running: usize,
     /// The place after the highest record that has started. A drain finishes the records before it.
     pub(super) started_until: Place,
@@ -139,8 +139,9 @@ impl PartitionWork {
         job.successor
     }
 
-    /// Copies the records that have waited for some time, so that the bound in bytes limits their
-    /// memory.
+    /// Copies the records that have waited for [`COPY_AGE`] out of their fetch responses. Otherwise
+    /// one small record could keep a whole response in memory, which `max_waiting_bytes` does not
+    /// count.
     pub(super) fn copy_old_records(&mut self, now: Instant) {
         self.copied_until = self.copied_until.max(self.window.first());
         while self.copied_until < self.window.end() {
@@ -152,6 +153,7 @@ impl PartitionWork {
                 for bytes in [&mut record.key, &mut record.value].into_iter().flatten() {
                     *bytes = Bytes::copy_from_slice(bytes);
                 }
+                // Adding no headers makes a copy of them.
                 record.headers = record.headers.with(&[]);
             }
             self.copied_until = self.copied_until.next();

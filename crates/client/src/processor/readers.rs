@@ -36,17 +36,19 @@ struct Timer {
     expired: BoxFuture<'static, ()>,
 }
 
-/// Dropping this lets other members begin, so the handlers must be dropped first.
+/// Dropping this releases the partitions to other members, so the handlers must be dropped first.
 pub(super) struct Readers<'a> {
     pub(super) control: GroupControl,
-    /// The loop tells it of each turn and each call. The member leaves its group if there was none
-    /// for max.poll.interval.ms.
+    /// The loop reports each turn and each call to the watch. If the loop has not run for
+    /// max.poll.interval.ms, the member leaves its group.
     pub(super) watch: Arc<ProcessorWatch>,
     /// The longest time for which the task may sleep.
     check_interval: Duration,
     next_reader: Option<NextReader<'a>>,
     readers: Vec<Option<Reader>>,
+    /// The readers that may have a revocation, a loss or the result of their last commit.
     event_wakes: WakeQueue,
+    /// The readers that may have records.
     record_wakes: WakeQueue,
     commit: Option<BoxFuture<'static, Result<()>>>,
     timer: Option<Timer>,
@@ -175,9 +177,12 @@ impl<'a> Readers<'a> {
         #[cfg(feature = "simulation")]
         self.observer.report(ProcessorEvent::Assigned(&partition));
 
-        let id =
-            ReaderId(self.readers.iter().position(Option::is_none).unwrap_or(self.readers.len()));
-        self.readers.resize_with(self.readers.len().max(id.0 + 1), || None);
+        // Reuse the id of a released reader, if there is one.
+        let free_index = self.readers.iter().position(Option::is_none);
+        let id = ReaderId(free_index.unwrap_or(self.readers.len()));
+        if free_index.is_none() {
+            self.readers.push(None);
+        }
         let next_change: BoxFuture<'static, ()> = Box::pin(reader.revoked());
         self.readers[id.0] = Some(Reader {
             reader,
@@ -206,7 +211,8 @@ impl<'a> Readers<'a> {
     /// returns it when it may have some.
     pub(super) fn poll_records(&mut self, id: ReaderId) -> Option<Result<ConsumerRecords>> {
         let own = self.readers.get_mut(id.0)?.as_mut()?;
-        // The waker stays with the partition when this future is dropped.
+        // The future is polled only once. Its waker stays registered with the partition after it is
+        // dropped, so new records still wake this reader.
         match pin!(own.reader.poll()).poll(&mut Context::from_waker(self.record_wakes.waker(id.0)))
         {
             Poll::Ready(Ok(Some(records))) => {

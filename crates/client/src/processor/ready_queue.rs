@@ -165,8 +165,9 @@ impl ReadyQueue {
         self.partitions[reader.0].running[kind as usize] -= 1;
     }
 
-    /// Whether more records of the partition would only wait. A large queue does not fit into the
-    /// CPU's cache.
+    /// Whether the partition already has more untried records than its share of the slots, so that
+    /// further ones would only wait. Polling them would be slower, because a large queue does not
+    /// fit into the CPU's cache.
     pub(super) fn has_enough(&self, reader: ReaderId) -> bool {
         let first = CallKind::First as usize;
         self.partitions[reader.0].places[first].len()

@@ -23,8 +23,8 @@ use crate::error::Result;
 const POLLS_MAX: usize = 120;
 const POLL_TIME_MAX: Duration = Duration::from_millis(5);
 
-/// `F` is the future of a task. If the run is dropped, its tasks end before its readers let other
-/// members begin.
+/// `F` is the future of a task. The order of the fields matters: if the run is dropped, its tasks
+/// must end before its readers release the partitions to other members.
 pub(super) struct Run<'a, F> {
     tasks: TaskPool<F>,
     readers: Readers<'a>,
@@ -59,7 +59,8 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
             self.poll_records(id, began_at);
         }
 
-        // The handlers of a lost partition must not be polled again.
+        // Run the actions before polling any task, because they cancel the handlers of lost
+        // partitions, which must not be polled again.
         let mut has_more = self.run_actions(cx, began_at);
         has_more |= self.poll_woken_tasks(cx);
         has_more |= self.catch_up(cx, shutdown.as_mut(), began_at);
@@ -110,7 +111,8 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         self.run_actions(cx, now)
     }
 
-    /// Returns whether the scheduler has got an event.
+    /// Polls a reader if the scheduler wants its records. Returns whether it had records or an
+    /// error.
     fn poll_records(&mut self, id: ReaderId, now: Instant) -> bool {
         if !self.scheduler.wants_records(id) {
             return false;
@@ -163,7 +165,8 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         }
     }
 
-    /// Returns the time afterwards.
+    /// Polls each handler whose time is over once more, because its result may be ready. Returns
+    /// the time afterwards.
     fn poll_overdue_tasks(&mut self, mut now: Instant) -> Instant {
         for id in self.scheduler.overdue_tasks(now) {
             self.readers.watch.begin_poll(id.0, now);
@@ -178,7 +181,8 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         now
     }
 
-    /// Returns the time after the poll of a task.
+    /// Reports the poll of a task to the scheduler and to the watch. Returns the time after the
+    /// poll.
     #[inline]
     fn note_poll(
         &mut self,

@@ -86,7 +86,7 @@ struct RunningTask {
     job: JobId,
     /// None for the write of a dead letter.
     call: Option<CallKind>,
-    /// None for the write of a dead letter, which the producer limits.
+    /// None for the write of a dead letter, because the producer's own timeouts end it.
     timer: Option<HandlerTimer>,
     /// Whether the handler has called a dependency, or has waited for the producer.
     has_used_dependency: bool,
@@ -161,13 +161,14 @@ impl Scheduler {
         let Some(work) = self.work(reader) else { return };
         work.is_polling = false;
         work.window.set_polled(records);
-        if work.window.end() == Place::default() {
+        let has_admitted_nothing = work.window.end() == Place::default();
+        if has_admitted_nothing {
             self.readers.note_first_poll(now);
         }
     }
 
-    /// Notes that a partition cannot be read. If that ends the run, its records before the error
-    /// are finished, so that the commit shows the error's offset.
+    /// Notes that a partition cannot be read. If that ends the run, the drain covers all records
+    /// before the error, so that the last commit is the offset of the error.
     pub(super) fn fail_reader(&mut self, reader: ReaderId, error: Error, now: Instant) {
         self.readers.fail_poll(error, now);
         let Some(reader) = self.readers.get_mut(reader) else { return };
@@ -203,7 +204,8 @@ impl Scheduler {
     }
 }
 
-/// Notes that a record cannot be finished before `at`.
+/// Notes that a record cannot be finished before `at`. If its partition's drain ends earlier,
+/// neither this record nor a later one is started, because they will be redelivered anyway.
 fn limit_drain(readers: &mut ReaderSet<PartitionWork>, job: JobId, at: Instant) {
     if let Some(reader) = readers.get_mut(job.reader)
         && reader.drain_deadline().is_some_and(|deadline| at >= deadline)
@@ -451,7 +453,7 @@ impl Scheduler {
         }
     }
 
-    /// Lets polled records wait for their handlers while the partition is below its bound.
+    /// Moves polled records into the partition's window, until it reaches its waiting limit.
     fn admit(&mut self, reader: ReaderId, now: Instant) {
         let Some(state) = self.readers.get_mut(reader) else { return };
         state.work.copy_old_records(now);
@@ -488,6 +490,7 @@ impl Scheduler {
         }
     }
 
+    /// Ends the drain of a partition when its work is finished or its deadline has passed.
     fn advance_drain(&mut self, reader: ReaderId, now: Instant) {
         let Some(state) = self.readers.get_mut(reader) else { return };
         let Some(deadline) = state.drain_deadline() else { return };

@@ -22,8 +22,8 @@ const DEAD_LETTERS_IN_A_ROW: u32 = 100;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The parts of the rebalance timeout for the drain and for its commit. A member may need the other
-/// half to notice the rebalance.
+/// The drain may take a third of the rebalance timeout, and its commit a sixth. A member may need
+/// the remaining half to notice the rebalance.
 const DRAIN_SHARE: u32 = 3;
 const COMMIT_SHARE: u32 = 6;
 
@@ -92,6 +92,7 @@ impl HandlerSettings {
             drain_timeout,
             commit_timeout: COMMIT_TIMEOUT,
             revoked_commit_timeout: COMMIT_TIMEOUT.min(config.max_poll_interval / COMMIT_SHARE),
+            // With auto-commit, the consumer commits the stored positions itself.
             commit_interval: (!config.auto_commit).then_some(config.auto_commit_interval),
         })
     }

@@ -94,8 +94,8 @@ struct WakerSlot {
     waker: Waker,
 }
 
-/// A waker for each index, so that a task polls only what was woken. An index may be woken for its
-/// previous user.
+/// A waker for each index, so that a task polls only what was woken. Indexes are reused, so a wake
+/// may be meant for the previous user of an index. That only costs a needless poll.
 #[derive(Debug, Default)]
 pub(super) struct WakeQueue {
     woken: Arc<Mutex<WokenIndexes>>,

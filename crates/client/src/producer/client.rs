@@ -319,7 +319,7 @@ impl Producer {
     /// or [`close`](Self::close) returns the error.
     pub async fn flush(&self) -> Result<()> {
         if self.clock.process.is_forked() {
-            return Err(fork_error(true));
+            return Err(fork_error().with_maybe_written(true));
         }
 
         let _timer = self.meter().time(SensorId::FlushTime);
@@ -338,14 +338,16 @@ impl Producer {
     /// awaited. The message says how many, and includes the first error.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         if self.clock.process.is_forked() {
-            return Err(fork_error(true));
+            return Err(fork_error().with_maybe_written(true));
         }
 
         self.shared.begin_close(self.clock.now() + timeout);
         let flush = self.shared.flush();
         self.driver.ended().await;
 
-        // Do not add the two counts, because a record can be in both.
+        // Report the larger of two counts: the records that have failed during the close, and those
+        // whose failure no `Delivery` has returned. Do not add them, because a record can be in
+        // both.
         let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
         let failed = failures.reduce(|one, other| {
             let maybe_written = one.maybe_written || other.maybe_written;
@@ -467,10 +469,10 @@ impl Producer {
         let record = with_headers(record, headers.as_ref());
         let started = self.clock.now();
         let deadline = started + self.max_block;
-        let mut blocked = self.append(&record, &mut choice, started, None)?;
+        let mut attempt = self.append(&record, &mut choice, started, None)?;
 
         loop {
-            let memory = match blocked {
+            let memory = match attempt {
                 Some(Append::Appended(delivery)) => {
                     return Ok(Box::new(Delivery::new(delivery, self.clock.process)));
                 }
@@ -485,13 +487,14 @@ impl Producer {
                         None => return Err(self.buffer_full(&wait).into()),
                     }
                 }
+                // The topic or the partition is not in the metadata yet.
                 None => {
                     self.wait_on_metadata(&choice.apply_to(&record), deadline).await?;
                     None
                 }
             };
 
-            blocked = self.append(&record, &mut choice, self.clock.now(), memory)?;
+            attempt = self.append(&record, &mut choice, self.clock.now(), memory)?;
         }
     }
 

@@ -63,7 +63,7 @@ impl Delivery {
     #[inline]
     pub fn result(&mut self) -> Option<Result<RecordMetadata>> {
         if self.process.is_forked() {
-            return Some(Err(fork_error(true)));
+            return Some(Err(fork_error().with_maybe_written(true)));
         }
         let outcome = self.queued.result()?;
         Some(outcome.map_err(|error| self.failed(&error)))
@@ -83,6 +83,8 @@ impl Future for Delivery {
             return Poll::Ready(result);
         }
 
+        // Within a processor's handler, the wrapped waker marks it as waiting for the producer,
+        // which stops its timeout.
         let marked = DeliveryWaker::wrap(cx.waker());
         let mut cx = Context::from_waker(marked.as_ref().unwrap_or(cx.waker()));
         let outcome = ready!(Pin::new(&mut self.queued).poll(&mut cx));

@@ -133,7 +133,8 @@ impl TransactSession {
                 return Err(error);
             }
 
-            // The poll is interrupted, with the result None, if there is a start to commit.
+            // With auto.offset.reset=latest, the start offset of a new partition must be committed
+            // even if no record arrives. So the poll is interrupted for that, with the result None.
             let polled = {
                 let mut poll = pin!(self.consumer.poll_batches());
                 poll_fn(|cx| match poll.as_mut().poll(cx) {
@@ -217,13 +218,13 @@ impl TransactBatch<'_> {
     ///
     /// An error is the last item of its partition, as in [`ConsumerRecords::iter`].
     pub fn records(&self) -> impl Iterator<Item = Result<ConsumerRecord>> + Send {
-        // The commit has the offset of the error, so later records of that partition would be
-        // processed twice.
+        // After a decoding error, the commit has the offset of that error. Skip the later polls of
+        // the same partition, or their records would be processed now and again after a restart.
         let mut stopped = Vec::new();
         let all = self
             .records
             .iter()
-            .flat_map(|of| of.iter().map(|record| ((&of.topic, of.partition), record)));
+            .flat_map(|poll| poll.iter().map(|record| ((&poll.topic, poll.partition), record)));
         all.filter_map(move |(partition, record)| {
             if stopped.contains(&partition) {
                 return None;

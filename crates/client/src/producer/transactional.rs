@@ -319,6 +319,7 @@ impl<'a> Transaction<'a> {
                 Ok(self.handle.send_offsets(offsets).instrument(self.span.clone()).await?)
             }
             Err(failure) => {
+                // Fail the transaction. `check_open` then returns the error for the caller.
                 self.handle.fail(failure);
                 Ok(self.handle.check_open()?)
             }

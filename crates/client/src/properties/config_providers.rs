@@ -149,6 +149,7 @@ impl Provider {
     }
 
     fn check_path(&self, path: &Path) -> Result<(), BoxError> {
+        // `starts_with` does not resolve `..`, which could lead out of an allowed directory.
         let is_inside = self.allowed_paths.iter().any(|allowed| path.starts_with(allowed))
             && path.components().all(|part| part != Component::ParentDir);
         if is_inside || self.allowed_paths.is_empty() {

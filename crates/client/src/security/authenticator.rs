@@ -163,6 +163,7 @@ async fn gssapi(
     let (mut client, request) = super::unblock(move || login.start(&host)).await?;
 
     client.verify_server(&exchange.send(token(request)).await?)?;
+    // An empty token makes the broker offer its security layers (RFC 4752).
     let offer = exchange.send(token(SecretBytes::default())).await?;
     exchange
         .send(SaslToken { has_reply: false, ..token(client.choose_layer(&offer)?) })

@@ -62,8 +62,8 @@ impl PasswordSource {
             let unresolved = self.unresolved.clone();
             let credentials = Arc::clone(credentials);
 
-            // A file can be missing or incomplete for a moment while it is replaced, and the next
-            // login reads it again.
+            // Only warn about an error. A file can be missing or incomplete for a moment while it
+            // is replaced, and the next failed login causes another read.
             if let Err(error) =
                 unblock(move || reload(&unresolved, &mut values, &credentials)).await
             {
@@ -77,8 +77,8 @@ impl PasswordSource {
     }
 }
 
-/// Notes the result of a login when it is dropped. A refused login never returns an error, because
-/// the driver drops its task.
+/// Notes the result of a login when it is dropped. This needs a destructor, because a login that
+/// the broker refuses never returns: the driver drops its task.
 pub(super) struct LoginAttempt<'a> {
     source: &'a PasswordSource,
     has_succeeded: bool,

@@ -85,12 +85,14 @@ impl Sasl {
 
     /// SCRAM-SHA-256.
     pub fn scram_sha_256(user: impl Into<String>, password: impl Into<String>) -> Self {
-        Self::scram(Hash::Sha256, user.into(), password.into(), false)
+        let is_token = false;
+        Self::scram(Hash::Sha256, user.into(), password.into(), is_token)
     }
 
     /// SCRAM-SHA-512.
     pub fn scram_sha_512(user: impl Into<String>, password: impl Into<String>) -> Self {
-        Self::scram(Hash::Sha512, user.into(), password.into(), false)
+        let is_token = false;
+        Self::scram(Hash::Sha512, user.into(), password.into(), is_token)
     }
 
     pub(super) fn scram(hash: Hash, user: String, password: String, is_token: bool) -> Self {

@@ -12,7 +12,8 @@ use super::sasl::{Sasl, SaslCredentials};
 use super::values::SettingValues;
 
 const JAAS_CONFIG: &str = "sasl.jaas.config";
-/// librdkafka's settings instead of sasl.jaas.config, and their options there.
+/// The settings that librdkafka has instead of sasl.jaas.config, each with the JAAS option that it
+/// stands for.
 const SHORT_FORM: [(&str, &str); 2] =
     [("sasl.username", "username"), ("sasl.password", "password")];
 /// The mechanism and the handler of AWS's library for Java. MSK accepts the same signature with
@@ -67,7 +68,8 @@ pub(super) fn sasl(values: &SettingValues) -> SecurityResult<Sasl> {
     let mechanism = mechanism(values)?.unwrap_or(Mechanism::Gssapi);
     let mut module = login_module(values, mechanism)?;
     let options = &mut module.options;
-    // Java accepts `serviceName` in all login modules, and many files for PLAIN have it.
+    // Remove `serviceName` for every mechanism, so that it is not rejected as unknown. Java accepts
+    // it in all login modules, and many files for PLAIN have it.
     let service = take(options, "serviceName");
 
     let (sasl, known_options) = match mechanism {

@@ -112,7 +112,8 @@ impl SecuritySettings {
         };
         let tls = if protocol.has_tls() { Some(TlsConfigSource::load(tls)?) } else { None };
 
-        // Kerberos sends neither a password nor a reusable token.
+        // Warn about a login without TLS. Kerberos is exempt, because it sends neither a password
+        // nor a reusable token.
         if let Some(mechanism) = mechanism
             && mechanism != Mechanism::Gssapi
             && !protocol.has_tls()

@@ -161,7 +161,7 @@ impl Tls {
         Ok(())
     }
 
-    /// Blocks.
+    /// Reads the current settings and the files that they name. Blocks.
     fn read_inputs(&self) -> TlsInputs {
         let settings = self.settings_with(self.replacement.load().as_deref());
         TlsInputs { files: settings.files().map(SecretBytes::read).collect(), settings }
@@ -218,8 +218,8 @@ impl TlsConfigSource {
         Ok(Self(Arc::new(Mutex::new(LoadedTls { tls, inputs, config }))))
     }
 
-    /// Makes each connection check the broker's certificate, until a file changes. Returns the new
-    /// configuration.
+    /// Turns off TLS session resumption, so that each connection receives and checks the broker's
+    /// certificate. This lasts until a changed file causes a reload. Returns the new configuration.
     #[cfg(feature = "doctor")]
     pub(crate) async fn disable_resumption(&self) -> Arc<rustls::ClientConfig> {
         let mut loaded = self.0.lock().await;
@@ -227,8 +227,8 @@ impl TlsConfigSource {
         Arc::clone(&loaded.config)
     }
 
-    /// Returns the configuration for a new connection. Connections wait for each other here, so a
-    /// hanging disk holds one thread.
+    /// Returns the configuration for a new connection, and reloads it if a file has changed.
+    /// Connections wait for each other here, so a hanging disk blocks only one thread.
     pub(crate) async fn current(&self) -> SecurityResult<Arc<rustls::ClientConfig>> {
         let mut loaded = Arc::clone(&self.0).lock_owned().await;
         unblock(move || {

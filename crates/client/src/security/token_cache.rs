@@ -78,8 +78,8 @@ impl TokenCache {
         }
     }
 
-    /// Replaces a token that a broker has refused, because it may be revoked. The rate is limited
-    /// by the longest backoff.
+    /// Starts to replace a token that a broker has refused, because it may be revoked. A token that
+    /// is younger than the longest backoff stays, so that refusals cannot flood the provider.
     pub(super) fn note_refusal(&self, token: &CachedToken) {
         if token.fetched_at.elapsed() >= self.schedule.backoff_max {
             self.early_refresh.notify_waiters();

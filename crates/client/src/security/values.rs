@@ -11,8 +11,8 @@ use milena_settings::printable_value;
 
 use super::SecurityResult;
 
-/// The values are read when a client is built, because their meaning depends on each other. An
-/// empty value counts as not set.
+/// The settings as text. They are parsed only when a client is built, because the meaning of one
+/// can depend on others. An empty value counts as not set.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SettingValues(pub(super) BTreeMap<String, Secret>);
 

@@ -28,7 +28,8 @@ pub(crate) struct ProgressReporter<'a, S> {
     written_bytes: u64,
     /// Whether the last write has found no room.
     is_full: bool,
-    /// The bytes that were sent at the last check, if more were waiting.
+    /// The total of transmitted bytes at the last check. None if no bytes were waiting then,
+    /// because only a shrinking backlog counts as progress.
     sent_at_backlog: Option<u64>,
     timer: Pin<Box<Sleep>>,
     /// False while there is nothing to send.

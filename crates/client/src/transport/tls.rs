@@ -70,7 +70,8 @@ impl<C: Connector> ChannelBuilder<C> {
     }
 
     /// Checks whether the listener answers a plaintext request. A listener without TLS closes the
-    /// connection silently, but so does a broker that stops. Only the first is a final error.
+    /// connection in the handshake without a reason, but so does a broker that is stopping. We must
+    /// tell them apart, because only the second case is worth a retry.
     ///
     /// This request contains no data of the client, and its connection is used for nothing else.
     async fn answers_without_tls(
@@ -111,8 +112,9 @@ impl<C: Connector> ChannelBuilder<C> {
     }
 }
 
-/// Prefers the broker's alert to a failed write. In TLS 1.3 a broker refuses a client certificate
-/// after the handshake (behaviour security_10).
+/// Returns the broker's TLS alert if one can still be read after a failed write, and otherwise
+/// `error`. In TLS 1.3 a broker refuses a client certificate only after the handshake, so our first
+/// write can fail before we have read the reason (behaviour security_10).
 pub(crate) async fn alert_or<S: AsyncRead + AsyncWrite + Unpin>(
     error: io::Error,
     stream: &mut TlsStream<S>,

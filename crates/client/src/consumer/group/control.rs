@@ -17,7 +17,7 @@ use crate::clock::Clock;
 use crate::consumer::records::{ConsumerRecord, HandledPosition};
 use crate::consumer::standalone::{ConsumerControl, check_start};
 use crate::error::{Error, Result};
-use crate::metadata::unless_refused;
+use crate::metadata::unless_login_fails;
 use crate::meters::Meter;
 
 /// How long a dropped consumer may take in the background to commit and to leave its group.
@@ -93,7 +93,7 @@ impl GroupControl {
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
         let partition = partition_of(last_handled);
         let offset = offset_of(last_handled.position_after());
-        check_start(&partition, StartAt::Offset(offset.offset), true)?;
+        check_start(&partition, StartAt::Offset(offset.offset))?;
 
         let records = [(partition, (offset, last_handled.origin))].into();
         self.commit_scope(CommitScope::Records(records)).await
@@ -117,7 +117,7 @@ impl GroupControl {
         let offsets: BTreeMap<_, OffsetAndMetadata> =
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
         for (partition, committed) in &offsets {
-            check_start(partition, StartAt::Offset(committed.offset), true)?;
+            check_start(partition, StartAt::Offset(committed.offset))?;
         }
 
         self.commit_scope(CommitScope::Offsets(offsets)).await
@@ -135,7 +135,7 @@ impl GroupControl {
             self.committing_handle().commit(CommitScope::All, CommitMode::Async, self.clock.now())
         });
         let control = self.clone();
-        async move { control.unless_refused(pending?).await? }
+        async move { control.unless_login_fails(pending?).await? }
     }
 
     pub(crate) async fn commit_partition(&self, partition: &TopicPartition) -> Result<()> {
@@ -146,7 +146,7 @@ impl GroupControl {
         self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommitSyncTime);
         let pending = self.committing_handle().commit(what, CommitMode::Sync, self.clock.now());
-        self.unless_refused(pending).await?
+        self.unless_login_fails(pending).await?
     }
 
     /// Returns the handle that a commit goes through, which tells the core whether it is the
@@ -185,6 +185,7 @@ impl GroupControl {
         self.handle.store_record(partition, &offset_of(position), position.origin);
     }
 
+    /// Sets how records become handled. A processor calls this when it takes the consumer over.
     #[cfg(feature = "processor")]
     pub(crate) fn convert(&self, handling: milena_core::consumer::Handling) {
         if !self.clock.process.is_forked() {
@@ -199,8 +200,8 @@ impl GroupControl {
 }
 
 impl<C> GroupControl<C> {
-    pub(crate) async fn unless_refused<T>(&self, call: impl Future<Output = T>) -> Result<T> {
-        unless_refused(self.handle.consumer().metadata(), call).await
+    pub(crate) async fn unless_login_fails<T>(&self, call: impl Future<Output = T>) -> Result<T> {
+        unless_login_fails(self.handle.consumer().metadata(), call).await
     }
 
     /// Returns the offsets that the group has committed for these partitions: those of the next
@@ -241,7 +242,7 @@ impl<C> GroupControl<C> {
         self.clock.process.check()?;
         let _timer = self.meter().time(SensorId::CommittedTime);
         let pending = self.handle.committed(partitions.into_iter().collect(), self.clock.now());
-        self.unless_refused(pending).await?
+        self.unless_login_fails(pending).await?
     }
 
     /// Returns the identity of the current membership. It changes before the callbacks of a
@@ -287,12 +288,14 @@ impl<C> GroupControl<C> {
     /// # Errors
     /// The partition does not belong to the consumer, or the start is a negative offset.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> Result<()> {
-        check_start(partition, start, true)?;
+        check_start(partition, start)?;
         self.change_partition(partition, |consumer| consumer.seek(partition, start))
     }
 
-    /// Applies a change to a partition. The closure returns whether the partition is assigned. The
-    /// change is refused if the assignment of a new subscription would undo it.
+    /// Applies a change to a partition. The closure returns whether the partition is assigned.
+    ///
+    /// If the application has unsubscribed and subscribed again, the remaining partitions belong to
+    /// the old subscription. A change is refused then, because the new assignment would undo it.
     fn change_partition(
         &self,
         partition: &TopicPartition,
@@ -341,6 +344,7 @@ impl<C> GroupControl<C> {
         self.handle.close(self.clock.now() + DROP_TIMEOUT);
     }
 
+    /// Returns a control for the lookups of partitions and offsets, which do not involve the group.
     pub(super) fn lookups(&self) -> ConsumerControl {
         let timeout = self.handle.config().consumer.api_timeout;
         ConsumerControl {

@@ -86,8 +86,9 @@ enum PartitionSource {
 struct PollGuard<'a>(&'a GroupControl);
 
 impl<'a> PollGuard<'a> {
-    fn new(control: &'a GroupControl, of: Option<&TopicPartition>) -> Self {
-        control.handle.begin_poll(of);
+    /// `reader_partition` is set if a [`PartitionReader`] polls, and `None` for the whole consumer.
+    fn new(control: &'a GroupControl, reader_partition: Option<&TopicPartition>) -> Self {
+        control.handle.begin_poll(reader_partition);
         control.meter().begin_poll();
         Self(control)
     }
@@ -195,7 +196,7 @@ impl GroupConsumer {
     ) -> Result<()> {
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
         for (partition, start) in &starts {
-            check_start(partition, *start, true)?;
+            check_start(partition, *start)?;
         }
 
         self.change_source(PartitionSource::Assigned)?;
@@ -212,6 +213,8 @@ impl GroupConsumer {
     fn change_source(&mut self, source: PartitionSource) -> Result<()> {
         self.control.clock.process.check()?;
 
+        // After the subscription has ended, the consumer remains a member until it has released its
+        // partitions. It cannot take assigned partitions before that.
         let is_leaving = source == PartitionSource::Assigned && self.control.handle.is_member();
         let has_other_source = self.source != PartitionSource::None && self.source != source;
         if is_leaving || has_other_source {
@@ -225,6 +228,8 @@ impl GroupConsumer {
         Ok(())
     }
 
+    /// Ends the subscription or the assignment. The records of the last poll do not count as
+    /// handled, so no commit covers them.
     fn end_source(&mut self) {
         self.control.handle.take_back_last_poll();
         match std::mem::replace(&mut self.source, PartitionSource::None) {
@@ -280,6 +285,9 @@ impl GroupConsumer {
 
     pub(crate) async fn poll_batches(&mut self) -> Result<Option<FetchedBatches>> {
         self.control.clock.process.check()?;
+
+        // `subscribe` with an empty list cannot wait, so it leaves the release of the partitions to
+        // this poll.
         if self.source == PartitionSource::None {
             self.unsubscribe().await?;
         }
@@ -289,7 +297,7 @@ impl GroupConsumer {
         loop {
             self.callbacks.check(&self.control).await?;
             let event = poll_fn(|cx| self.control.handle.poll_event(cx, self.control.clock.now()));
-            match self.control.unless_refused(event).await? {
+            match self.control.unless_login_fails(event).await? {
                 Some(GroupEvent::Fetched(fetched)) => return fetched.map(Some),
                 Some(GroupEvent::Failed(error)) => return Err(error),
                 Some(GroupEvent::Rebalance(event)) => {
@@ -457,20 +465,21 @@ impl GroupConsumer {
     ) -> Result<()> {
         self.control.clock.process.check()?;
         self.control.handle.set_leave_operation(operation);
-        // No callback may outlive this future, so none needs a task. A task could not run if the
-        // program blocks its runtime on this close, as a `Drop` implementation might.
+        // Run the callbacks within this future and not in a task. None of them may outlive the
+        // close anyway, and a task could not run if the program blocks its runtime on this close,
+        // as a `Drop` implementation might.
         self.run_callbacks_on_calling_thread();
 
         let now = self.control.clock.now();
         let release_timeout = GroupHandle::release_timeout(timeout);
         let client = self.control.handle.consumer().client().clone();
-        let left = client.until(now + release_timeout, self.unsubscribe()).await;
+        let unsubscribed = client.until(now + release_timeout, self.unsubscribe()).await;
         let wait_reason = self.control.handle.leave_wait_reason();
 
         self.control.handle.close(now + timeout);
         self.driver.ended().await;
 
-        if let Some(result) = left {
+        if let Some(result) = unsubscribed {
             return result;
         }
 
@@ -516,7 +525,8 @@ impl Pattern {
     /// # Errors
     /// The expression is invalid.
     pub fn new(regex: &str) -> Result<Self> {
-        // The expression must be valid alone, too: `a)(b` would be valid in the parentheses.
+        // Check the expression alone first, because the parentheses that we add below could hide a
+        // mistake: `a)(b` is invalid, but `^(?:a)(b)$` is valid.
         let invalid = |error| {
             Error::new(ErrorKind::Refused, format!("invalid topic pattern `{regex}`: {error}"))
         };

@@ -72,7 +72,7 @@ impl Partitions {
 
         let control = &self.consumer.control;
         let _poll = PollGuard::new(control, None);
-        match control.unless_refused(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
+        match control.unless_login_fails(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
             Some(Ok(partition)) => Ok(Some(PartitionReader {
                 control: control.clone(),
                 partition,
@@ -123,8 +123,8 @@ impl Partitions {
 pub struct PartitionReader {
     pub(crate) control: GroupControl,
     partition: TopicPartition,
-    /// Set when the reader is dropped, so that its remaining futures do not attach to the
-    /// partition's next reader.
+    /// Set when the reader is dropped. The futures of `revoked` and `lost` can outlive it, and
+    /// would otherwise go on to wait for the partition's next reader.
     is_dropped: Arc<AtomicBool>,
 }
 
@@ -149,7 +149,7 @@ impl PartitionReader {
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
         let fetched =
             poll_fn(|cx| handle.poll_fetched(&self.partition, cx, self.control.clock.now()));
-        let polled = self.control.unless_refused(fetched).await?;
+        let polled = self.control.unless_login_fails(fetched).await?;
         Ok(polled.transpose()?.map(ConsumerRecords::new))
     }
 
@@ -159,16 +159,16 @@ impl PartitionReader {
     /// The future does not borrow the reader, so it can wait beside [`poll`](Self::poll), or in
     /// another task.
     pub fn revoked(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.wait_for_right(|right| right != ReaderPermission::Read)
+        self.wait_for_permission(|permission| permission != ReaderPermission::Read)
     }
 
     /// Completes when the partition may have another owner, so that commits fail. Cancel your work.
     /// It also completes when the consumer is closed, and when the reader is dropped.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.wait_for_right(|right| right == ReaderPermission::Nothing)
+        self.wait_for_permission(|permission| permission == ReaderPermission::Nothing)
     }
 
-    fn wait_for_right(
+    fn wait_for_permission(
         &self,
         is_awaited: fn(ReaderPermission) -> bool,
     ) -> impl Future<Output = ()> + Send + use<> {

@@ -180,11 +180,11 @@ enum RunningCallback {
 #[derive(Default)]
 struct CallbackRunner {
     running: Option<RunningCallback>,
-    /// Whether the consumer's calls block their thread. They are never abandoned, and a task might
-    /// need that very thread.
+    /// Whether the consumer's calls block their thread. Callbacks then stay in the poll: a blocking
+    /// call is never abandoned, and a task might need the very thread that is blocked.
     is_blocking: bool,
-    /// The runtime that has dropped a callback because it shut down. A thread may still be inside
-    /// it, but it runs no more tasks.
+    /// The runtime that has dropped a callback because it shut down. It can still be the current
+    /// runtime of a thread, but a task that is spawned on it would never run.
     ended_runtime: Option<runtime::Id>,
 }
 
@@ -249,8 +249,8 @@ impl Drop for CallbackRunner {
     }
 }
 
-/// Tells the core how a callback has ended, even if it is dropped or panics. It does so at once,
-/// and not in the next poll.
+/// Tells the core how a callback has ended, even if the callback is dropped or panics. The core
+/// learns it at once, and not only in the next poll.
 struct CallbackGuard<'a> {
     handle: &'a GroupHandle,
     result: Option<Result<()>>,
@@ -265,9 +265,11 @@ impl Drop for CallbackGuard<'_> {
     }
 }
 
-/// The running callback has the lock.
+/// The listener, behind a lock that the running callback holds.
 type SharedListener = Arc<tokio::sync::Mutex<Box<dyn AnyListener>>>;
 
+/// Runs the listener's method for an event. The method gets a control whose commits the core
+/// recognises as the callback's own.
 async fn call(
     listener: Option<SharedListener>,
     control: GroupControl,
@@ -302,8 +304,8 @@ async fn call(
 pub(super) struct Callbacks {
     listener: Option<SharedListener>,
     runner: CallbackRunner,
-    /// Set after a callback has failed: the time until which its error waits for the end of the
-    /// rebalance.
+    /// Set after a callback has failed. Its error is held back so that the rebalance can finish
+    /// first, but at most until this time.
     error_due_at: Option<Instant>,
 }
 
@@ -353,11 +355,10 @@ impl Callbacks {
         while let Some(until) = self.error_due_at
             && control.clock.now() < until
         {
+            // Stop at the deadline, or when the member has left its group.
             let next = poll_fn(|cx| control.handle.poll_rebalance(cx));
-            let Some(Some(event)) = control.handle.consumer().client().until(until, next).await
-            else {
-                break;
-            };
+            let next = control.handle.consumer().client().until(until, next).await;
+            let Some(event) = next.flatten() else { break };
             self.run(control, &event).await;
         }
 

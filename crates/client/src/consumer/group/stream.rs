@@ -87,6 +87,8 @@ impl Stream for GroupStream<'_> {
 
             let Poll::Ready((consumer, polled)) = pending.as_mut().poll(cx) else {
                 self.state = StreamState::Polling(pending);
+                // A program can stop awaiting a stream without dropping it. The core must know that
+                // this poll belongs to a stream, so that it can check max.poll.interval.ms.
                 self.handle.note_waiting_stream(cx);
                 return Poll::Pending;
             };

@@ -187,7 +187,8 @@ impl ShareConsumer {
         &mut self,
     ) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
         if let Err(error) = self.control.clock.process.check() {
-            // The partitions are behind a lock that the child of a `fork` must not take.
+            // The real partitions are behind a lock that the child of a `fork` must not take. So
+            // report the error under a placeholder.
             let failure = AcknowledgementFailure { error, offsets: Vec::new() };
             return [(TopicPartition::new("", -1), Err(failure))].into();
         }

@@ -171,6 +171,7 @@ impl Deref for ShareRecord {
 
 impl Drop for ShareRecord {
     fn drop(&mut self) {
+        // This has no effect if the record was already accepted, released or rejected.
         if self.is_detached {
             self.release();
         }

@@ -12,10 +12,10 @@ use milena_core::metadata::{MetadataError, MetadataWait};
 use milena_metrics::Metrics;
 use milena_protocol::ErrorCode;
 
-use super::check_start;
+use super::check_start_without_group;
 use crate::clock::Clock;
 use crate::error::{Error, Result};
-use crate::metadata::unless_refused;
+use crate::metadata::unless_login_fails;
 use crate::meters::Meter;
 
 /// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method
@@ -62,7 +62,7 @@ impl ConsumerControl {
     /// The partition is not assigned, or the offset is negative.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> Result<()> {
         self.clock.process.check()?;
-        check_start(partition, start, false)?;
+        check_start_without_group(partition, start)?;
         assigned(partition, self.handle.seek(partition, start))
     }
 
@@ -130,8 +130,9 @@ impl ConsumerControl {
                 return Ok(partitions.unwrap_or_default());
             }
 
-            // Like Kafka's consumer, this one does not wait for a topic that does not exist. But a
-            // response from before this call may be outdated.
+            // Like Kafka's consumer, fail at once if the topic does not exist. But trust only a
+            // response that has arrived during this call, because the topic may have been created
+            // after an older one.
             let is_fresh = view.version > version_before_call;
             let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
             if is_fresh && view.topic_errors.get(topic) == Some(&code) {
@@ -176,6 +177,6 @@ impl ConsumerControl {
     }
 
     async fn wait_for(&self, pending: PendingOffsets) -> Result<Offsets> {
-        unless_refused(self.handle.metadata(), pending).await?
+        unless_login_fails(self.handle.metadata(), pending).await?
     }
 }

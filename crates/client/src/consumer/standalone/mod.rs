@@ -88,7 +88,7 @@ impl Consumer {
         self.control.clock.process.check()?;
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
         for (partition, start) in &starts {
-            check_start(partition, *start, false)?;
+            check_start_without_group(partition, *start)?;
         }
 
         self.control.handle.assign(starts);
@@ -119,7 +119,8 @@ impl Consumer {
 
     fn poll_records(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<ConsumerRecords>>> {
         self.control.clock.process.check()?;
-        if !std::mem::replace(&mut self.is_polling, true) {
+        if !self.is_polling {
+            self.is_polling = true;
             self.control.meter().begin_poll();
         }
 
@@ -254,7 +255,9 @@ impl Consumer {
             while self.control.position(partition) < Some(end)
                 && let Some(records) = self.poll_before(partition, end).await?
             {
-                last = records.iter().try_fold(last, |_, record| record.map(Some))?;
+                for record in &records {
+                    last = Some(record?);
+                }
             }
 
             end = from;
@@ -265,8 +268,8 @@ impl Consumer {
         Ok(last)
     }
 
-    /// Polls for records that the log had before `end`. It may have lost them since, so the wait
-    /// has a timeout.
+    /// Polls for records that the log had before `end`. A truncation may have removed them since,
+    /// and the poll would then wait forever, so it has a timeout.
     async fn poll_before(
         &mut self,
         partition: &TopicPartition,
@@ -311,20 +314,23 @@ impl Drop for Consumer {
     }
 }
 
-pub(crate) fn check_start(
-    partition: &TopicPartition,
-    start: StartAt,
-    has_group: bool,
-) -> Result<()> {
+/// Refuses a negative partition or offset.
+pub(crate) fn check_start(partition: &TopicPartition, start: StartAt) -> Result<()> {
     let what = match start {
         _ if partition.partition < 0 => "the partition is negative".to_owned(),
         StartAt::Offset(offset) if offset < 0 => format!("the offset {offset} is negative"),
-        StartAt::Committed if !has_group => {
-            "only a consumer with a group has committed offsets".to_owned()
-        }
         _ => return Ok(()),
     };
     Err(Error::misuse(partition, &what))
+}
+
+/// Like [`check_start`], and also refuses [`StartAt::Committed`].
+fn check_start_without_group(partition: &TopicPartition, start: StartAt) -> Result<()> {
+    check_start(partition, start)?;
+    if start == StartAt::Committed {
+        return Err(Error::misuse(partition, "only a consumer with a group has committed offsets"));
+    }
+    Ok(())
 }
 
 /// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with

@@ -94,7 +94,9 @@ impl StreamedRecords {
             None => records.next_offset,
         };
 
-        if records.origin.advance_stream(next_offset) && next.is_some() {
+        // Advance at the end too, so that the position moves past trailing transaction markers.
+        let is_still_current = records.origin.advance_stream(next_offset);
+        if is_still_current && next.is_some() {
             return next;
         }
         self.current = None;

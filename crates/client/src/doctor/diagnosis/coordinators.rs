@@ -79,7 +79,8 @@ impl<'a> Diagnosis<'a> {
             self.check_transactional_id(id);
         }
 
-        // These clients do not need the topic, but the next application probably does.
+        // Also check the internal topics that these clients do not need, because the next
+        // application probably does. That is only advice.
         for (topic, is_used) in [
             (&GROUPS, !setup.groups.is_empty()),
             (&TRANSACTIONS, setup.transactional_id().is_some()),
@@ -107,6 +108,7 @@ impl<'a> Diagnosis<'a> {
     fn settings_of(&self, coordinator: Option<NodeId>) -> Result<&'a BrokerSettings, String> {
         let details = match coordinator {
             Some(id) => self.broker_details.get(&id),
+            // Prefer a broker that has returned its settings: `false` sorts first.
             None => self.broker_details.values().min_by_key(|details| details.settings.is_err()),
         };
         let details: &'a BrokerDetails = details.ok_or(NOT_ASKED)?;
@@ -126,8 +128,9 @@ impl<'a> Diagnosis<'a> {
             .iter()
             .flat_map(|member| member.view.topics.values())
             .flat_map(|topic| topic.partitions.values());
-        // A KRaft controller also places replicas on brokers that are down. Before Kafka 4.0, only
-        // their replicas reveal those brokers.
+        // A KRaft controller also places replicas on brokers that are down, so they count for the
+        // replication factor. Before Kafka 4.0 no request lists them, and we know them only from
+        // the replica lists of partitions.
         let known = BTreeSet::from_iter(
             partitions.flat_map(|partition| &partition.replicas).chain(&self.brokers),
         );
@@ -242,7 +245,9 @@ impl<'a> Diagnosis<'a> {
         self.skip(check, reason);
     }
 
-    /// Coordinators write with acks=all, whatever the client's settings are.
+    /// Returns why the coordinator of `id` cannot write to its partition of the internal topic.
+    /// Coordinators write with acks=all, so min.insync.replicas applies whatever the client's
+    /// settings are.
     fn coordinator_partition_problem(&self, topic: &InternalTopic, id: &str) -> Option<String> {
         let partitions = self.internal_topics.get(topic.name)?;
         let index = coordinator_partition(id, partitions.len())?;
@@ -352,7 +357,8 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Returns whether the check was complete.
+    /// Checks session.timeout.ms against the brokers' limits. Returns `false` if neither their
+    /// settings nor the trial JoinGroup have shown whether they accept it.
     fn check_classic_settings(
         &mut self,
         details: &GroupDetails,
@@ -383,7 +389,8 @@ impl<'a> Diagnosis<'a> {
         true
     }
 
-    /// Returns whether the check was complete.
+    /// Checks that the brokers support group.protocol=consumer and the client's
+    /// group.remote.assignor. Returns `false` if that remains unknown.
     fn check_consumer_settings(
         &mut self,
         details: &GroupDetails,
@@ -404,7 +411,8 @@ impl<'a> Diagnosis<'a> {
         if let Some(assignor) = &self.setup.clients.member.remote_assignor
             && !assignors.split(',').any(|name| name.trim() == assignor)
         {
-            // The brokers may list a class, whose short name only they know.
+            // A name with a dot is a Java class. Only the brokers know which assignor name it has,
+            // so it may be the client's.
             if assignors.contains('.') {
                 return false;
             }
@@ -436,8 +444,8 @@ impl<'a> Diagnosis<'a> {
         }
 
         if let (Some(instance), Some(host)) = (&member.group_instance_id, &group.instance_host) {
-            // A classic member takes the id from the other one. With KIP-848, the newcomer is
-            // refused.
+            // A new classic member takes the id over and fences the old one, so the client works.
+            // With KIP-848 the new member is refused, which is a fault.
             let severity = fault_if(!is_classic);
             let detail = format!("a member at {} has it", host.trim_start_matches('/'));
             let item = format!("{instance} in {owner}");
@@ -460,8 +468,9 @@ impl<'a> Diagnosis<'a> {
         let lookup = self
             .find_coordinator(&TRANSACTIONS, (id, &owner), |details| details.transaction.as_ref());
         if let Lookup::Found(_, TransactionStatus::Completing { started_at_ms }) = lookup {
-            // A busy producer completes transactions all the time. With the start time, only the
-            // same one counts in the second round.
+            // A busy producer completes transactions all the time. Put the start time into the
+            // item, so that the second round confirms the fault only if the same transaction is
+            // still stuck.
             let item = format!("{owner} (transaction of timestamp {started_at_ms})");
             let detail = "it cannot write the markers to the partitions, so check the listener \
                 between brokers";
@@ -480,7 +489,7 @@ impl<'a> Diagnosis<'a> {
             known.and_then(|settings| settings.get::<u128>("transaction.max.timeout.ms"));
         match max_timeout {
             None => self.skip_limits(&owner, &settings),
-            // Such a transaction has no timeout.
+            // A transaction with a two-phase commit has no timeout, so the limit does not apply.
             Some(_) if producer.two_phase_commit => {
                 const SETTING: &str = "transaction.two.phase.commit.enable";
                 if known.and_then(|settings| settings.get(SETTING)) == Some(true) {

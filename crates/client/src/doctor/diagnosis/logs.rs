@@ -203,8 +203,11 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// The doctor does not know the application's records, so it names the rules of a topic as not
-    /// checked. But a user who sets max.request.size probably has records of that size.
+    /// Checks the limits and rules that topics have for records.
+    ///
+    /// The doctor does not know the application's records, so it lists the rules of a topic as not
+    /// checked. But a user who sets max.request.size probably has records of that size, so that is
+    /// compared with the topic's limit.
     pub(super) fn check_records(&mut self) {
         let setup = self.setup;
         let producer = &self.setup.clients.producer;

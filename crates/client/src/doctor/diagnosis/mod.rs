@@ -31,7 +31,8 @@ const CERTIFICATE_NOTICE: Duration = Duration::from_secs(30 * DAY);
 /// The advertised addresses, with the brokers that have them.
 pub(super) type AdvertisedAddresses<'a> = BTreeMap<&'a Address, BTreeSet<NodeId>>;
 
-/// A visit that has returned metadata of the cluster.
+/// A visit that has returned metadata with the id of the examined cluster. It is not a group
+/// member.
 #[derive(Clone, Copy)]
 struct Member<'a> {
     visit: &'a Visit,
@@ -96,8 +97,9 @@ fn code_of(failure: &StepFailure) -> FindingCode {
 }
 
 impl<'a> Diagnosis<'a> {
-    /// `earlier` has the addresses of the round before. A dead broker may have left the metadata
-    /// since.
+    /// Runs all checks on one round. `earlier` has the advertised addresses of the round before,
+    /// because a dead broker may have left the metadata since, and its failure must still be
+    /// reported.
     pub(super) fn new(
         setup: &'a Setup,
         round: &'a ProbeRound,
@@ -201,10 +203,13 @@ impl<'a> Diagnosis<'a> {
         self.members.iter().find_map(|member| member.visit.details.as_ref())
     }
 
+    /// Returns the visits to all IP addresses of the same host and port, including this visit.
     fn siblings(&self, visit: &Visit) -> impl Iterator<Item = &'a Visit> {
         self.visits.iter().copied().filter(move |other| other.address == visit.address)
     }
 
+    /// Names a visit in a finding. The IP address is added only if the host has several, and not
+    /// all of them have failed.
     fn label(&self, visit: &Visit) -> String {
         let needs_ip = self.siblings(visit).count() > 1
             && self.siblings(visit).any(|other| other.failure.is_none());
@@ -268,8 +273,9 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Whether the host is reached only with the other IP version. `localhost` has both, but most
-    /// brokers listen on one.
+    /// Whether this visit has not connected, and the host was reached only with the other IP
+    /// version. For example, `localhost` has an IPv4 and an IPv6 address, but most brokers listen
+    /// on only one.
     fn has_unused_ip_version(&self, visit: &Visit) -> bool {
         let is_ipv4 = |visit: &Visit| visit.ip.map(|ip| ip.is_ipv4());
         let mut connected = self.siblings(visit).filter(|other| has_connected(other)).peekable();
@@ -277,6 +283,8 @@ impl<'a> Diagnosis<'a> {
     }
 
     fn check_addresses(&mut self, omitted: &[Address]) {
+        // A client that is refused on the unused IP version tries the other one at once, so leave
+        // those visits out of the report.
         let mut visits = self.visits.clone();
         visits.retain(|visit| {
             let is_refused =
@@ -337,7 +345,8 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// A single slow response proves nothing, so this compares the fastest one of each connection.
+    /// Reports a request.timeout.ms that is too short for a broker. A single slow response proves
+    /// nothing, so this compares it with the fastest response of each connection.
     fn check_request_timeout(&mut self) {
         let timeout = self.setup.clients.producer.client.request_timeout;
         for Member { visit, .. } in self.members.clone() {
@@ -443,7 +452,8 @@ impl<'a> Diagnosis<'a> {
     fn check_metadata(&mut self) {
         let members = self.members.clone();
 
-        // A second name for a broker must not give it a second vote.
+        // A broker that is also reached under a bootstrap name, or at several IP addresses, must
+        // not get a second vote. So each advertised address votes once.
         let mut voters = members.clone();
         voters.retain(|member| self.advertised.contains_key(&member.visit.address));
         voters.dedup_by_key(|member| &member.visit.address);
@@ -539,7 +549,8 @@ impl<'a> Diagnosis<'a> {
                     .iter()
                     .filter_map(|(member, topic)| Some((*member, topic.partitions.get(index)?)))
             };
-            // Prefer the leader's own view, because it knows its ISR best.
+            // The highest leader epoch is the newest. Within an epoch, prefer the leader's own
+            // view, because it knows its ISR best.
             let newest = states().max_by_key(|(member, state)| {
                 let is_leader =
                     state.leader.is_some_and(|id| member.visit.identities.get(&id) == Some(&true));
@@ -599,8 +610,8 @@ impl<'a> Diagnosis<'a> {
         let configured = min_isr.unwrap_or(1);
         let required = self.required_in_sync(configured, replicas);
         let is_used = self.setup.uses_topic(topic);
-        // The release that capped min.insync.replicas also stopped the high watermark below it,
-        // which hides new records from consumers.
+        // Since Kafka 3.7, which also introduced the cap on min.insync.replicas, the high watermark
+        // does not advance while the ISR is too small. So consumers are affected too.
         let needs_min_isr = self.setup.clients.producer.acks == Acks::All
             || (self.setup.has_consumer() && self.limits_min_isr());
         let has_several_brokers = self.brokers.len() > 1 || replicas > 1;

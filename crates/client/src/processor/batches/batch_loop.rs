@@ -25,7 +25,7 @@ use crate::processor::task_pool::TaskPool;
 
 /// The index of the only task in the pool of a call.
 const TASK: usize = 0;
-/// For the write of a dead letter, which the producer limits.
+/// The write of a dead letter needs no limits, because the producer's own timeouts end it.
 const NO_LIMITS: CallLimits =
     CallLimits { handler_timeout: None, max_poll_interval: Duration::MAX };
 
@@ -92,8 +92,9 @@ impl<'a> BatchLoop<'a> {
             self.readers.watch.end_call(TASK, now);
             self.batcher.complete_call(call, outcome, now);
 
-            // With a backlog and a handler that never waits, this loop would otherwise keep the
-            // thread from all other tasks.
+            // Yield once, and run the actions of the finished call first. With a backlog and a
+            // handler that never waits, this loop would otherwise keep the thread from all other
+            // tasks.
             let mut has_yielded = false;
             poll_fn(|cx| {
                 if std::mem::replace(&mut has_yielded, true) {
@@ -157,10 +158,13 @@ impl<'a> BatchLoop<'a> {
 
         let outcome = poll_fn(|cx| {
             // The call must not be polled again once one of its partitions is lost.
-            if self.turn(cx, shutdown.as_mut()) {
+            let must_cancel = self.turn(cx, shutdown.as_mut());
+            if must_cancel {
                 return Poll::Ready(BatchOutcome::Cancelled);
             }
 
+            // Poll the call if it was woken. Also poll it once more at its timeout, because its
+            // result may be ready.
             began_at = self.readers.now();
             let mut needs_poll = began_at >= timer.timeout_at(limits, &blocked);
             while pool.next_woken(cx).is_some() {
