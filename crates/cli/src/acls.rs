@@ -21,16 +21,20 @@ const NO_MATCH: &str = "no ACL matches; `milena acls list` shows the existing on
 pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Result<Outcome> {
     match command {
         AclsCommand::List { resources, principal, json, properties } => {
-            let filters = or_else(
-                resources.patterns(false).into_iter().map(AclFilter::from),
+            let is_prefixed = false;
+            let filters = all_or(
+                resources.patterns(is_prefixed).into_iter().map(AclFilter::from),
                 AclFilter::default(),
             );
-            let applying = |filter| AclFilter {
+
+            // `Match` finds every ACL that applies to a resource, including prefixed and wildcard
+            // ones.
+            let to_match_filter = |filter| AclFilter {
                 pattern_type: PatternType::Match,
                 principal: principal.clone(),
                 ..filter
             };
-            let filters = filters.into_iter().map(applying).collect();
+            let filters = filters.into_iter().map(to_match_filter).collect();
 
             with_admin(global, Access::Read, properties, async |admin| {
                 print_acls(&describe(admin, filters).await?, *json)
@@ -59,8 +63,8 @@ pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Resul
 fn combinations(args: &AclArgs) -> anyhow::Result<Vec<AclFilter>> {
     let allowed = args.allow_principal.iter().map(|name| (Some(name), AclPermission::Allow));
     let denied = args.deny_principal.iter().map(|name| (Some(name), AclPermission::Deny));
-    let principals = or_else(allowed.chain(denied), (None, AclPermission::Any));
-    let hosts = or_else(args.host.iter().map(Some), None);
+    let principals = all_or(allowed.chain(denied), (None, AclPermission::Any));
+    let hosts = all_or(args.host.iter().map(Some), None);
 
     let mut filters = Vec::new();
     for pattern in args.resources.patterns(args.prefixed) {
@@ -105,15 +109,16 @@ fn operations(args: &AclArgs, resource_type: ResourceType) -> anyhow::Result<Vec
             "this role has no operation on a {resource_type}: omit the resource, or use --operation"
         )));
     }
-    Ok(or_else(operations.into_iter(), Any))
+    Ok(all_or(operations.into_iter(), Any))
 }
 
 /// Returns the values, or only the default if there are none.
-fn or_else<T>(values: impl Iterator<Item = T>, default: T) -> Vec<T> {
+fn all_or<T>(values: impl Iterator<Item = T>, default: T) -> Vec<T> {
     let values: Vec<T> = values.collect();
     if values.is_empty() { vec![default] } else { values }
 }
 
+/// Returns `None` if the filter has no resource name or no principal, because an ACL needs both.
 fn to_binding(filter: AclFilter) -> Option<AclBinding> {
     let AclFilter { resource_type, name, pattern_type, principal, host, operation, permission } =
         filter;
@@ -158,7 +163,7 @@ async fn remove(
     report("removed", FAILED, results.into_iter().map(|(_, result)| result))
 }
 
-/// Prints the changed ACLs, and each error once.
+/// Prints each changed ACL after the verb `done`, and each distinct error after the text `failed`.
 fn report<A: IntoIterator<Item = AclBinding>>(
     done: &str,
     failed: &str,

@@ -16,7 +16,8 @@ use crate::{Outcome, in_one_line, say, usage_error};
 struct Terminal;
 
 impl Printer for Terminal {
-    /// The program chooses its records and its output, and must not control the terminal with them.
+    /// Escapes control characters, because the text can quote the records and the output of the
+    /// program under test.
     fn print(&self, text: &str) -> anyhow::Result<()> {
         print(&printable(text)).map(drop)
     }
@@ -42,7 +43,7 @@ pub(crate) async fn run(line: CheckCommand) -> anyhow::Result<Outcome> {
     let checking = async {
         let check = Check::prepare(services, is_service_named, &FeedLines, &Terminal).await?;
         let stop = Stop::listen()?;
-        check.run(async || stop.asked(1).await).await
+        check.run(async || stop.first_signal().await).await
     };
     match checking.await {
         Ok(CheckEnd::Finished(CheckVerdict::Passed)) => Ok(Outcome::Done),

@@ -47,7 +47,8 @@ impl<'a> ClientSettings<'a> {
         let mut all = vec![("bootstrap.servers", cluster.bootstrap())];
         all.extend(defaults);
         for Property { key, value, .. } in given {
-            // The early exit connects to the brokers by itself, and must not bypass a tunnel.
+            // Disable the early exit if the user has chosen how long to wait. Also disable it with
+            // a tunnel, which its own connections to the brokers would bypass.
             let is_tunnel = TUNNEL_SETTINGS.contains(&key.as_str()) && !value.is_empty();
             if key == MAX_BLOCK || key == API_TIMEOUT || is_tunnel {
                 cluster.early_exit.disable();
@@ -201,7 +202,8 @@ pub(crate) fn admin(
     Ok(admin)
 }
 
-/// Returns an admin client with those of a producer's settings that it has.
+/// Returns an admin client for a command that takes a producer's settings. It gets those settings
+/// that also apply to an admin client.
 ///
 /// Its message about an unreachable cluster names the producer's timeout, because the command
 /// accepts only a producer's settings.
@@ -242,7 +244,8 @@ pub(crate) fn api_timeout(cluster: &Cluster, overrides: &[Property]) -> Duration
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,
-    /// The command first says which cluster it uses. So does its dry run.
+    /// The command changes the cluster, so it first prints which cluster it uses, even in a dry
+    /// run.
     Change,
 }
 
@@ -265,7 +268,7 @@ pub(crate) async fn with_admin(
 
         let outcome = tokio::select! {
             outcome = command(&admin) => outcome,
-            () = stop.asked(1) => Ok(Outcome::Interrupted),
+            () = stop.first_signal() => Ok(Outcome::Interrupted),
         };
         admin.close().await;
         outcome
@@ -296,6 +299,7 @@ pub(crate) fn topic_error(topic: &str, error: milena::Error) -> anyhow::Error {
     }
 }
 
+/// Turns an error about a setting into a usage error, which has its own exit code.
 pub(crate) fn usage(error: milena::Error) -> anyhow::Error {
     if error.kind() == ErrorKind::Config { usage_error(error) } else { error.into() }
 }

@@ -31,8 +31,8 @@ pub(crate) struct Cluster {
     bootstrap: String,
     settings: SettingsFile,
     origin: Origin,
-    /// The embedded broker, if this process runs it. This may change when the process that ran it
-    /// has ended.
+    /// The embedded broker, if this process runs it. `successor` fills this in when it takes the
+    /// broker over from another command.
     own: OwnBroker,
     /// The task that takes the broker over when the other command ends.
     successor: Option<JoinHandle<()>>,
@@ -82,8 +82,8 @@ impl Cluster {
         outcome.and_then(|outcome| closed.map(|()| outcome))
     }
 
-    /// The message of a command that only reads, if there is nothing to read because no broker has
-    /// used the data directory. Such a command then does not start a broker.
+    /// Returns an explanation for the user if the command would use a data directory that no broker
+    /// has used yet. A command that only reads prints it instead of starting a broker.
     pub(crate) fn without_data(global: &Global) -> Option<String> {
         let dir = &global.data;
         if global.bootstrap().is_some() || !DataDirState::is_unused(dir) {
@@ -147,7 +147,7 @@ impl Cluster {
         say(&format!("using {article}{self}"));
     }
 
-    /// Whether the broker was started for this command.
+    /// Whether this command has started the embedded broker.
     pub(crate) fn is_started(&self) -> bool {
         matches!(self.origin, Origin::Started { .. })
     }

@@ -41,6 +41,7 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
         )
     };
 
+    // Unlike `Instant::now() + limit`, this cannot overflow with a huge --timeout.
     let deadline = tokio::time::sleep(limit).deadline();
     let mut client =
         tokio::time::timeout_at(deadline, wait_for_cluster(dir)).await.map_err(no_response)??;
@@ -153,8 +154,8 @@ fn write_html(report: &Report, path: &Path) -> anyhow::Result<()> {
 /// Waits for brokers that are starting, and connects to their control port.
 async fn wait_for_cluster(dir: &Path) -> anyhow::Result<ControlClient> {
     loop {
-        // The port comes first: a cluster in memory has no lock, and a check of the lock can
-        // disturb a broker that starts.
+        // Look for the port before the directory's lock. A cluster in memory has no lock, and
+        // testing the lock can disturb a broker that is starting.
         if let Some(client) = wait_for_port(dir).await? {
             return Ok(client);
         }

@@ -12,7 +12,7 @@ pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Ou
     let milena::admin::QuorumInfo {
         leader, leader_epoch, high_watermark, voters, observers, ..
     } = admin.describe_metadata_quorum().await?;
-    let end =
+    let leader_end =
         voters.iter().find(|voter| voter.id == leader).and_then(|leader| leader.log_end_offset);
 
     let nodes = voters
@@ -24,7 +24,7 @@ pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Ou
             "node": node.id,
             "role": if node.id == leader { "leader" } else { role },
             "log_end_offset": node.log_end_offset,
-            "lag": end.zip(node.log_end_offset).map(|(end, own)| end - own),
+            "lag": leader_end.zip(node.log_end_offset).map(|(end, own)| end - own),
             "directory_id": node.directory_id.to_string(),
             "last_fetch_timestamp": node.last_fetch_timestamp,
             "last_caught_up_timestamp": node.last_caught_up_timestamp,
@@ -42,7 +42,7 @@ pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Ou
     }
 
     print(&format!("leader {leader}, epoch {leader_epoch}, high watermark {high_watermark}\n"))?;
-    print_rows(false, ["node", "role", "log_end_offset", "lag", "directory_id"], rows)
+    print_rows(args.json, ["node", "role", "log_end_offset", "lag", "directory_id"], rows)
 }
 
 pub(crate) async fn features(admin: &Admin, args: &FeaturesArgs) -> anyhow::Result<Outcome> {
@@ -81,7 +81,8 @@ pub(crate) async fn log_dirs(admin: &Admin, args: &LogDirsArgs) -> anyhow::Resul
         brokers.extend(admin.describe_cluster().await?.brokers.iter().map(|broker| broker.id));
     }
 
-    // A mistyped topic must not look like an empty one.
+    // Fail if a topic does not exist. Otherwise a mistyped name would look like a topic without
+    // data.
     admin.describe_topics(&args.topic).await?.all()?;
 
     let (described, outcome) = successes(admin.describe_log_dirs(brokers).await?);

@@ -81,6 +81,7 @@ fn is_set_on(resource: &ConfigResource, source: ConfigSource) -> bool {
     }
 }
 
+/// Returns a row with the type and the name of a resource, which is displayed as `TYPE NAME`.
 fn identify(resource: &ConfigResource) -> Value {
     let text = resource.to_string();
     let mut parts = text.splitn(2, ' ');

@@ -34,7 +34,7 @@ pub(crate) fn refuse_secured(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Adds the way out to [`BrokerError::ForeignFile`](milena_broker::BrokerError::ForeignFile).
+/// Adds advice to [`BrokerError::ForeignFile`](milena_broker::BrokerError::ForeignFile).
 pub(crate) fn foreign_file_error(error: &dyn std::error::Error) -> anyhow::Error {
     anyhow!("{error}; choose a new directory with --data")
 }

@@ -16,15 +16,15 @@ const LABEL_WIDTH: usize = 9;
 pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Outcome> {
     let mut global = global.clone();
     if global.bootstrap().is_none() {
-        // Starting the embedded broker would change its directory.
+        // Only use a broker that already runs, because starting one would change its directory.
         let Some(broker) = milena_broker::discovery::running(&global.data) else {
             let dir = global.data.display();
             anyhow::bail!(
                 "no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE"
             );
         };
-        // Other commands would find the brokers even if they advertise a wrong address. The doctor
-        // must see what other clients see.
+        // Treat it like the cluster of -b. Other commands map a wrongly advertised address to the
+        // local one, but the doctor must see what other clients see.
         global.set_bootstrap(broker.bootstrap);
     }
 
@@ -97,8 +97,8 @@ fn render(report: &Report) -> String {
     text
 }
 
-/// Returns what the exit code says nothing about: the checks without a result, and the clients that
-/// the user has not described.
+/// Lists what a successful run does not prove: the checks that were skipped, and those for which
+/// the user has named no topic, group or transactional.id.
 fn unchecked(report: &Report) -> Vec<&str> {
     let mut unchecked = Vec::from_iter(report.skipped.iter().map(|skipped| skipped.check.as_str()));
     if report.topics.is_empty() {

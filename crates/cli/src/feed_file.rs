@@ -43,7 +43,8 @@ impl FeedReader for FeedLines {
             value_schema: schema(&args.feed_schemas)?,
         };
 
-        // A line that does not fit its schema must be reported now, with its number.
+        // Encode each record once as a test, so that a line that does not fit its schema is
+        // reported now, with its line number.
         let local = |schema: &Option<ParsedSchema>| {
             schema.clone().map(|schema| JsonEncoder::local(schema, None)).transpose()
         };
@@ -143,6 +144,7 @@ fn detect_format(first_line: Option<&[u8]>) -> FeedFormat {
     }
 }
 
+/// A line without the key separator gets `number` as its key.
 fn parse_value(line: &[u8], separator: Option<&str>, number: u64) -> NewRecord {
     if let Some(separator) = separator
         && let Some(end) = memchr::memmem::find(line, separator.as_bytes())

@@ -74,7 +74,9 @@ fn check_header(header: &HeaderArg) -> Option<String> {
         );
     }
 
-    // A list of pairs within one value, as in `baggage=a=1,b=2`, begins with a pair too.
+    // `-H a=1,b=2` is probably meant as two headers. But one value can also contain such a comma.
+    // So give no hint if the value begins with a pair of its own, as in `baggage=a=1,b=2`, or if it
+    // looks like a list of media types, as in `Accept=text/html,text/xml;q=0.9`.
     let (first, rest) = header.value.as_ref()?.split_once(',')?;
     let (next_key, _) = rest.split_once('=')?;
     let is_second_header = !first.contains('=') && !next_key.contains(['/', ';']);
@@ -154,26 +156,32 @@ fn check_reset_target(target: ResetTarget) -> Option<String> {
     }
 }
 
-/// Finds whole hours or days in seconds. As a retention, 604800 deletes the records after ten
-/// minutes instead of a week.
+/// Detects a duration in seconds where milliseconds are expected. For example, retention.ms=604800
+/// deletes the records after ten minutes instead of a week.
 fn check_duration(setting: &Property) -> Option<String> {
-    const HOUR: u32 = 3_600;
-    const DAY: u32 = 24 * HOUR;
+    const SECONDS_PER_HOUR: u32 = 3_600;
+    const SECONDS_PER_DAY: u32 = 24 * SECONDS_PER_HOUR;
 
     if !setting.key.ends_with(".ms") {
         return None;
     }
 
-    // A round number of seconds or minutes is probably meant as it is.
-    let millis: u32 = setting.value.parse().ok()?;
-    let is_hours = millis.is_multiple_of(HOUR) && !millis.is_multiple_of(1_000);
-    let is_days = millis.is_multiple_of(DAY) && !millis.is_multiple_of(60_000);
+    // The number is suspicious if it is round when read as seconds, but not when read as
+    // milliseconds. 7200 is two hours or an odd 7.2 s, so it gets a hint. 3600000 is 1000 hours,
+    // but also exactly 3600 s, so it gets none.
+    let number: u32 = setting.value.parse().ok()?;
+    let is_hours_as_seconds = number.is_multiple_of(SECONDS_PER_HOUR);
+    let is_days_as_seconds = number.is_multiple_of(SECONDS_PER_DAY);
+    let is_seconds_as_millis = number.is_multiple_of(1_000);
+    let is_minutes_as_millis = number.is_multiple_of(60_000);
+    let is_suspicious = (is_hours_as_seconds && !is_seconds_as_millis)
+        || (is_days_as_seconds && !is_minutes_as_millis);
 
     let key = &setting.key;
-    (is_hours || is_days).then(|| {
+    is_suspicious.then(|| {
         format!(
-            "{key}={millis} is only {} s: if the number is in seconds, write {key}={millis}000",
-            millis / 1_000
+            "{key}={number} is only {} s: if the number is in seconds, write {key}={number}000",
+            number / 1_000
         )
     })
 }

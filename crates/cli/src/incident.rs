@@ -20,12 +20,12 @@ pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> Result<Outcome>
 
     let played = tokio::select! {
         played = play_in_terminal(&mut cluster, args) => played.map(|()| Outcome::Done),
-        () = stop.asked(1) => Ok(Outcome::Interrupted),
+        () = stop.first_signal() => Ok(Outcome::Interrupted),
     };
 
     let closed = tokio::select! {
         closed = cluster.close(say) => closed,
-        () = stop.asked(2) => Ok(()),
+        () = stop.second_signal() => Ok(()),
     };
     played.and_then(|outcome| closed.map(|()| outcome))
 }

@@ -172,7 +172,8 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
 /// The error with its causes. Leaves out a cause if the text already ends with it.
 pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
     let mut text = String::new();
-    // Skip the marker that tells a processor about an outage, which means nothing to a user.
+    // Skip `Unavailable`. It only marks an outage for the library's record processor, and means
+    // nothing to a user.
     let causes = error.chain().filter(|cause| !cause.is::<milena::Unavailable>());
     for cause in causes.map(|cause| describe(cause).replace('\n', " ")) {
         if text.is_empty() {
@@ -210,8 +211,8 @@ fn init_log(cli: &Cli) {
             "error,milena::security=warn,milena_storage=warn,\
              milena_broker::node::remembered_settings=warn"
         }
-        // Only the log reports truncated logs of the embedded broker, retries without an end,
-        // resets and missing topics.
+        // These warnings are the only way for the user to learn of a truncated log in the embedded
+        // broker, of endless retries, of offset resets and of missing topics.
         _ => {
             "error,milena::security=warn,milena_storage=warn,milena_core::warnings=warn,\
              milena_core::consumer=warn,milena_broker::node::remembered_settings=warn"

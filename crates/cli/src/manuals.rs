@@ -14,7 +14,8 @@ use crate::args::Cli;
 use crate::output::print;
 
 pub(crate) fn print_completions(shell: Shell) -> anyhow::Result<Outcome> {
-    // `generate` panics if it cannot write.
+    // Generate into a buffer, because `generate` panics if it cannot write, for example to a closed
+    // pipe.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "milena", &mut script);
     print(&String::from_utf8_lossy(&script))

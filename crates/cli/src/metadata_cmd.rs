@@ -17,7 +17,8 @@ use crate::cluster::Cluster;
 use crate::output::{Align, Sink, node_list, table};
 use crate::signals::Stop;
 
-/// How often --watch checks for failed refreshes, which do not change the version.
+/// How often --watch checks for failed refreshes. It has to poll for them, because they do not
+/// change the metadata's version.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<Outcome> {
@@ -31,7 +32,7 @@ pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<
         let shown = tokio::select! {
             error = metadata.authentication_failed() => Err(error.into()),
             shown = show(&admin, args, client::api_timeout(cluster, overrides)) => shown,
-            () = stop.asked(1) => Ok(()),
+            () = stop.first_signal() => Ok(()),
         };
         admin.close().await;
         shown.map(|()| Outcome::Done)

@@ -102,7 +102,8 @@ impl RegistrySettings {
             .map(|setting| setting.value.as_str())
     }
 
-    /// Returns a key which shows that the user means a certain registry.
+    /// Returns the key of any setting for the connection to a registry. Such a setting shows that
+    /// the user has a particular registry in mind.
     fn connection_setting(&self) -> Option<&str> {
         let mut keys = self.settings.iter().map(|setting| setting.key.as_str());
         keys.find(|key| CONNECTION_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))

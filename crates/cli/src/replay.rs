@@ -78,8 +78,8 @@ impl Replay<'_> {
         };
 
         let mut starts = self.consumer.offsets_for(all_at(StartAt::Beginning)).await?;
-        // A record that fails again returns to this topic. With fixed ends, it cannot circle
-        // forever.
+        // Fix the end offsets now. A record that fails again returns to this topic, and would
+        // otherwise be replayed in an endless loop.
         let ends = self.consumer.offsets_for(all_at(StartAt::End)).await?;
 
         let committed =
@@ -96,8 +96,9 @@ impl Replay<'_> {
             self.check_never_replayed(&uncommitted).await?;
         }
 
-        // This renews the offsets of all partitions, even if the run stops at the first one. And if
-        // the group refuses commits, the command fails before it has sent anything.
+        // Commit before sending anything. This keeps the offsets of all partitions from expiring,
+        // even if the run stops at the first partition. And if the group refuses commits, the
+        // command fails before it has replayed a record.
         self.admin.alter_group_offsets(group, starts.clone()).await?.all()?;
 
         for ((partition, start), end) in starts.into_iter().zip(ends.into_values()) {
@@ -111,7 +112,8 @@ impl Replay<'_> {
     ///
     /// The group never has members, so its offsets expire offsets.retention.minutes after the last
     /// run. A dead letter that is younger than that cannot have been replayed, because the commit
-    /// of that run would still exist. If the setting is unknown, any of them can.
+    /// of that run would still exist. If the setting cannot be read, any dead letter may have been
+    /// replayed.
     async fn check_never_replayed(
         &self,
         starts: &BTreeMap<TopicPartition, i64>,
@@ -177,8 +179,8 @@ impl Replay<'_> {
                 if letter.offset >= end {
                     break;
                 }
-                // One record at a time. Any record that was sent after a refused one would be
-                // repeated by each later run.
+                // Send one record at a time. The committed offset stops at a refused record, so
+                // each later run would repeat any record that was sent after it.
                 if let Err(error) = send_back(&self.producer, &letter).await {
                     position = letter.offset;
                     failure = Some(error);

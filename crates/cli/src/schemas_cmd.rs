@@ -27,7 +27,8 @@ pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Re
     let registry = RegistrySettings::new(global, &common.admin.properties, &common.url)
         .or_embedded(global)
         .await?;
-    // `register` also registers the imports, whatever the file says for producers.
+    // `milena schemas register` must register the imports, even if the file of -F turns
+    // auto-registration off for producers.
     let registry = registry.with(AUTO_REGISTER, "true").client()?;
     let registry = registry.ok_or_else(|| {
         usage_error(
@@ -43,7 +44,7 @@ pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Re
     let stop = Stop::listen()?;
     tokio::select! {
         outcome = run_command(&registry, command, common.admin.json) => outcome,
-        () = stop.asked(1) => Ok(Outcome::Interrupted),
+        () = stop.first_signal() => Ok(Outcome::Interrupted),
     }
 }
 
@@ -118,6 +119,8 @@ async fn list(
             let registry = registry.clone();
             tokio::spawn(async move { registry.version(&subject, version).await })
         });
+
+        // Collect first, so that all requests of the chunk start before we wait for one.
         for request in requests.collect::<Vec<_>>() {
             match request.await? {
                 Ok(found) => rows.push(row(&found)),

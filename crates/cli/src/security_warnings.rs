@@ -11,8 +11,8 @@ use tracing_subscriber::layer::Context;
 /// The log target of the client's security warnings, such as the one about an unencrypted login.
 const TARGET: &str = "milena::security";
 
-/// Each client warns of its settings when it is built. A command has several clients, and
-/// `milena ui` has one for each search.
+/// Drops repeated security warnings. Each client warns about its settings when it is built, but a
+/// command has several clients, and `milena ui` builds one for each search.
 #[derive(Default)]
 pub(crate) struct SecurityWarningsOnce {
     logged: Mutex<HashSet<Identifier>>,

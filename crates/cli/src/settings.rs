@@ -19,7 +19,8 @@ use crate::say;
 const SECURITY_PREFIXES: [&str; 5] =
     ["security.", "ssl.", "sasl.", "milena.socks", "milena.address"];
 
-/// The plugins of a Java program. A command can use the rest of its file without them.
+/// The settings that name plugins of a Java program. They are ignored with a warning, because the
+/// rest of the file is usable without them.
 const PLUGINS: [&str; 2] = ["interceptor.classes", "metric.reporters"];
 
 /// The settings that `milena broker --secured` writes for a login.
@@ -84,7 +85,7 @@ impl FromStr for Property {
 pub(crate) struct SettingsFile {
     /// bootstrap.servers.
     pub(crate) bootstrap: Option<String>,
-    /// How an error names the entry that is probably meant as bootstrap.servers.
+    /// The entry that is probably meant as bootstrap.servers, as an error message should name it.
     pub(crate) misspelt_bootstrap: Option<String>,
     /// Whether the file has an entry that is no setting of any client.
     has_unknown_entry: bool,
@@ -136,7 +137,8 @@ impl SettingsFile {
 
         for (number, (key, value)) in (1..).zip(pairs) {
             let value = Zeroizing::new(value);
-            // The command needs no class to read and write records.
+            // Skip the Java classes of serializers and deserializers, which the command does not
+            // need, and the config providers, which were applied above.
             if key.ends_with("serializer") || key.starts_with("config.providers") {
                 continue;
             }

@@ -28,8 +28,10 @@ impl Stop {
         Self::listen_with(pending())
     }
 
-    /// Like [`listen`](Self::listen). The end of `event` has the effect of a first signal, but does
-    /// not add to the signals: Ctrl-C also ends the reader of a pipe.
+    /// Like [`listen`](Self::listen), but the completion of `event` also acts as a first signal.
+    ///
+    /// The event and a real signal together still count as one. Ctrl-C also ends the reader of our
+    /// output pipe, and that must not look like a second Ctrl-C.
     ///
     /// # Errors
     /// The system rejects a handler.
@@ -66,8 +68,18 @@ impl Stop {
         Ok(Self { asked })
     }
 
-    /// Waits for this number of signals. Cancel-safe.
-    pub(crate) async fn asked(&self, times: u32) {
+    /// Waits for the first signal, which asks for a clean stop. Cancel-safe.
+    pub(crate) async fn first_signal(&self) {
+        self.signal_number(1).await;
+    }
+
+    /// Waits for the second signal, which asks to stop immediately. Cancel-safe.
+    pub(crate) async fn second_signal(&self) {
+        self.signal_number(2).await;
+    }
+
+    /// Waits until this number of signals has arrived in total. Cancel-safe.
+    pub(crate) async fn signal_number(&self, times: u32) {
         let mut asked = self.asked.clone();
         if asked.wait_for(|seen| *seen >= times).await.is_err() {
             pending::<()>().await;

@@ -46,8 +46,8 @@ pub(crate) fn report_silence(
     tokio::spawn(async move {
         sleep(SILENCE).await;
         let view = metadata.view();
-        // A client that has lost its brokers is back at the bootstrap list, although they have
-        // responded.
+        // Use the metadata's version to tell whether a broker has ever responded. The list of nodes
+        // cannot tell, because a client that has lost its brokers returns to the bootstrap list.
         if view.closed || view.version > 0 {
             return;
         }
@@ -76,8 +76,8 @@ pub(crate) fn report_silence(
     });
 }
 
-/// Prints a line if a producer's topic stays missing. A cluster that creates topics reports them as
-/// missing too, but only briefly.
+/// Prints a line if a producer's topic is missing at two checks in a row. One check is not enough,
+/// because a cluster that auto-creates a topic also reports it as missing for a moment.
 pub(crate) fn report_missing_topic(metadata: MetadataWatch, topic: String) {
     tokio::spawn(async move {
         let mut was_missing = false;

@@ -69,7 +69,7 @@ async fn run_command(
                 .await
         }
         TransactionsCommand::Terminate(args) => {
-            // Fencing would create a mistyped id.
+            // Check first that the ids exist, because fencing a mistyped id would create it.
             admin.describe_transactions(&args.ids).await?.all()?;
             admin.fence_producers(&args.ids).await?.all()?;
             describe(admin, &args.ids, is_json).await
@@ -195,7 +195,7 @@ async fn abort(
 
     admin.abort_transaction(at.clone(), &producer).await?;
     if is_json {
-        return print_producers(vec![(at, producer)], true);
+        return print_producers(vec![(at, producer)], is_json);
     }
     print(&format!("aborted the transaction of producer {} in {at}\n", producer.producer_id))
 }

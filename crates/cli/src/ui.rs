@@ -34,7 +34,8 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     let stop = Stop::listen()?;
     let is_secured = global.settings.is_secured()
         || args.properties.properties.iter().any(Property::is_secure_protocol);
-    // The page of a data directory can write and cause faults, usually as the super user.
+    // The page of a data directory can write records and cause faults, usually as the super user,
+    // so its token cannot be turned off.
     if args.no_token && global.bootstrap().is_none() {
         return Err(usage_error("--no-token is only for the cluster of -b or -F: omit it"));
     }
@@ -125,7 +126,8 @@ fn existing(global: &Global, args: &UiArgs, cluster: &Cluster) -> ClusterConfig 
         config.command_options = vec!["-b".to_owned(), list.to_owned()];
     } else {
         config.description = format!("embedded · {}", global.data.display());
-        // With a file that has no brokers, even the default directory must be named.
+        // With -F, the commands need --data even for the default directory, because the file names
+        // no brokers.
         config.command_options = match global.config_file {
             Some(_) => vec!["--data".to_owned(), global.data.display().to_string()],
             None => data_option(&global.data),
@@ -205,7 +207,7 @@ async fn serve(
         tokio::task::spawn_blocking(move || open_browser(&link));
     }
 
-    stop.asked(1).await;
+    stop.first_signal().await;
     let _ = private_dir.map(fs::remove_dir_all);
     Ok(Outcome::Done)
 }

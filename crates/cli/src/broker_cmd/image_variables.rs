@@ -37,7 +37,7 @@ const SEVERAL_BROKERS: &str = "For three brokers, keep one container and set MIL
 
 /// The variables that configure the image, the JVM and its logging rather than the broker, without
 /// their prefix `KAFKA_`.
-const NO_SETTINGS: [&str; 18] = [
+const NOT_BROKER_SETTINGS: [&str; 18] = [
     "CLIENT_LISTENER_NAME",
     "CLIENT_PASSWORDS",
     "CLIENT_USERS",
@@ -97,11 +97,11 @@ impl ImageVariables {
     /// A value has a malformed escape, or a variable belongs to Bitnami's own setup of TLS.
     pub(super) fn settings(&self) -> anyhow::Result<Vec<Property>> {
         let mut settings = Vec::new();
-        let mut of_bitnami = Vec::new();
+        let mut bitnami_settings = Vec::new();
 
         for (name, value) in &self.0 {
             if let Some(key) = name.strip_prefix(BITNAMI_PREFIX) {
-                of_bitnami.push(to_setting(key, value.expose())?);
+                bitnami_settings.push(to_setting(key, value.expose())?);
                 continue;
             }
 
@@ -113,12 +113,12 @@ impl ImageVariables {
                      TRUSTSTORE, and ask for client certificates with KAFKA_CFG_SSL_CLIENT_AUTH"
                 );
             }
-            if !NO_SETTINGS.contains(&key) {
+            if !NOT_BROKER_SETTINGS.contains(&key) {
                 settings.push(to_setting(key, value.expose())?);
             }
         }
 
-        settings.append(&mut of_bitnami);
+        settings.append(&mut bitnami_settings);
         Ok(settings)
     }
 
@@ -128,7 +128,8 @@ impl ImageVariables {
     /// Like [`jaas_file::read`].
     pub(super) fn logins(&self) -> anyhow::Result<Vec<Property>> {
         let options = self.get("KAFKA_OPTS").unwrap_or_default();
-        // As in the JVM, the last one wins. A second `=` tells Java to read no other file.
+        // As in the JVM, the last occurrence of the option wins. The path may begin with a second
+        // `=`, which tells Java to read no other file.
         let Some((_, rest)) = options.rsplit_once(JAAS_OPTION) else { return Ok(Vec::new()) };
         let path =
             rest.split_whitespace().next().unwrap_or_default().trim_matches(['=', '"', '\'']);
@@ -196,18 +197,18 @@ impl ImageVariables {
     /// Returns `None` if the variables say nothing about listeners. Apache's image then serves
     /// `localhost:9092`, like `milena broker`.
     fn default_listeners(&self, settings: &BrokerSettings) -> Option<String> {
-        const OF_KAFKA: &str = "PLAINTEXT://:9092";
+        const KAFKA_DEFAULT: &str = "PLAINTEXT://:9092";
 
         let Some(advertised) = settings.get("advertised.listeners") else {
-            let has_kafkas_default =
+            let uses_kafka_default =
                 self.is_for_bitnami() || settings.contains("zookeeper.connect");
-            return has_kafkas_default.then(|| OF_KAFKA.to_owned());
+            return uses_kafka_default.then(|| KAFKA_DEFAULT.to_owned());
         };
 
         let is_single_plaintext =
             advertised.starts_with("PLAINTEXT://") && !advertised.contains(',');
         if self.is_for_bitnami() && is_single_plaintext {
-            return Some(OF_KAFKA.to_owned());
+            return Some(KAFKA_DEFAULT.to_owned());
         }
 
         // The images of Apache and Confluent listen on the advertised ports, at all addresses.
@@ -247,7 +248,8 @@ fn replace_advertised_host_name(settings: &mut BrokerSettings) {
 /// those would be a cluster of its own, and clients would find different records depending on the
 /// container that they ask first.
 ///
-/// Returns a warning if that cannot be known.
+/// Returns a warning if the settings use ZooKeeper, because they then do not show how many brokers
+/// the user expects.
 ///
 /// # Errors
 /// The settings name several controllers, or only one of the two roles.
@@ -286,7 +288,8 @@ pub(super) fn check_whole_cluster(settings: &BrokerSettings) -> anyhow::Result<O
     )))
 }
 
-/// `name` is that of a variable without its prefix.
+/// Converts a variable to a setting. `name` is the variable's name without its prefix, such as
+/// `NUM_PARTITIONS`.
 fn to_setting(name: &str, value: &str) -> anyhow::Result<Property> {
     // `_` is a dot, `__` an underscore, and `___` a hyphen.
     let key = name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
@@ -309,7 +312,8 @@ fn to_setting(name: &str, value: &str) -> anyhow::Result<Property> {
     })
 }
 
-/// The image writes the value into a properties file, so `\n` is a line break.
+/// Decodes the escapes of a properties file. Kafka's image writes each value into such a file, so
+/// users write `\n` for a line break.
 fn unescape(value: &str) -> anyhow::Result<String> {
     // The value may be a password, and a `Property` erases it when it is dropped.
     let line = Property {

@@ -23,7 +23,8 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Vec<Property>> {
 }
 
 fn to_settings(text: &str) -> anyhow::Result<Vec<Property>> {
-    // By the prefix of the settings, which is empty for all listeners, and by mechanism.
+    // The login modules, by the prefix of their settings and then by mechanism. The entry that
+    // applies to all listeners has the empty prefix.
     let mut entries = BTreeMap::<String, BTreeMap<&str, Secret>>::new();
     for FileModule { entry, name, text } in jaas::parse_file(text)? {
         let prefix = match entry.strip_suffix(SERVER_ENTRY) {
@@ -38,8 +39,8 @@ fn to_settings(text: &str) -> anyhow::Result<Vec<Property>> {
         let mechanism = match name.as_str() {
             "PlainLoginModule" => "plain",
             "OAuthBearerLoginModule" => "oauthbearer",
-            // Its options are the login of one broker at another. The users of SCRAM are in the
-            // cluster's metadata.
+            // Nothing is needed from this module. Its options are only the login of one broker at
+            // another, and the SCRAM users are stored in the cluster's metadata.
             "ScramLoginModule" => continue,
             _ => bail!(
                 "a login module of {entry} is not supported: use PlainLoginModule, \

@@ -86,8 +86,9 @@ impl MetricsPage {
 
     /// Answers scrapes until the first signal. One snapshot is made at a time.
     pub(super) async fn serve_until(&self, stop: &Stop, snapshot: impl AsyncFn() -> Metrics) {
-        let Some(listener) = &self.listener else { return stop.asked(1).await };
+        let Some(listener) = &self.listener else { return stop.first_signal().await };
 
+        // A connection asks for the page by sending the channel on which it wants to receive it.
         let (ask, mut asked) = mpsc::channel(1);
         let mut connections = JoinSet::new();
         let mut oldest_first = VecDeque::<OpenConnection>::new();
@@ -98,7 +99,7 @@ impl MetricsPage {
 
         loop {
             tokio::select! {
-                () = stop.asked(1) => return,
+                () = stop.first_signal() => return,
                 accepted = listener.accept() => match accepted {
                     Ok((stream, _)) => {
                         make_room(&mut oldest_first);
@@ -168,8 +169,9 @@ fn refusal(request: &Request<Incoming>, access: &ScrapeAccess) -> Option<Refusal
         .and_then(|host| host.to_str().ok()?.split(':').next())
         .unwrap_or_default();
 
-    // A web site can point its own name to the loopback address (DNS rebinding). Containers use
-    // names below `.internal`.
+    // A web site can point its own name to the loopback address (DNS rebinding), so a page on
+    // loopback refuses public host names. Names below `.internal` are allowed, because containers
+    // use them to reach their host.
     let is_public_name =
         host.contains('.') && !host.ends_with(".internal") && host.parse::<IpAddr>().is_err();
     if access.is_private && is_public_name {

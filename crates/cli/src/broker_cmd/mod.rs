@@ -38,10 +38,12 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     let page = MetricsPage::bind(args).await?;
     setup.config.telemetry_receiver = page.receiver();
 
-    let in_directory =
+    // Run a cluster if --brokers asks for one, if the directory already holds one, or if an option
+    // needs a feature that only `EmbeddedCluster` has. Otherwise run a plain `Broker`.
+    let existing_count =
         || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
     let needs_cluster = args.secured || args.stdio || args.schema_registry.is_some();
-    if let Some(brokers) = args.brokers.or_else(in_directory).or(needs_cluster.then_some(1)) {
+    if let Some(brokers) = args.brokers.or_else(existing_count).or(needs_cluster.then_some(1)) {
         return Box::pin(several::run(&global, args, setup, brokers, &stop, &page)).await;
     }
 
@@ -52,7 +54,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
         started = start(config, &args.topics) => started?,
         // The start may take long, because it recovers large logs. Stopping now is like killing the
         // broker: the next start recovers them. The exit code is the same as for a later stop.
-        () = stop.asked(1) => return Ok(Outcome::Done),
+        () = stop.first_signal() => return Ok(Outcome::Done),
     };
 
     setup.report_ignored();
@@ -75,7 +77,7 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
 
     tokio::select! {
         closed = broker.shutdown() => closed.context("the broker did not shut down cleanly")?,
-        () = stop.asked(2) => return Ok(Outcome::Interrupted),
+        () = stop.second_signal() => return Ok(Outcome::Interrupted),
     }
     printed?;
     Ok(Outcome::Done)

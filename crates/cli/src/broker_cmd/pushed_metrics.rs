@@ -42,8 +42,9 @@ impl PushedMetrics {
         }
     }
 
-    /// Replaces a client's metrics. A client without a lifetime has closed, and its gauges are
-    /// removed immediately. Otherwise its lag would be added to that of its successor.
+    /// Replaces a client's metrics. `lifetime` is `None` if the client has closed. Only its
+    /// counters are then kept, because a gauge such as its lag would be added to that of the client
+    /// that takes over.
     fn replace(
         &mut self,
         client: Uuid,

@@ -101,6 +101,9 @@ impl BrokerSetup {
             let key = setting.key.clone();
             let is_overridden_dir =
                 matches!(&*key, "log.dirs" | "log.dir") && (args.memory || global.is_data_explicit);
+
+            // An unknown key is an error on the command line. In a file or a variable it is only
+            // reported as ignored.
             let is_known = if is_overridden_dir {
                 Ok(false)
             } else if is_on_command_line(args, &key) {
@@ -142,8 +145,11 @@ impl BrokerSetup {
             builder = builder.advertised_host(host);
         }
 
+        // Unlike a single broker, a cluster uses this setting.
         self.ignored.remove("broker.session.timeout.ms");
-        // The directories of a cluster are named after the ids.
+
+        // The directories of a cluster are named after the broker ids, which count from 1. So
+        // another id is possible only for a single broker in memory.
         let can_choose_id = brokers == 1 && (args.memory || self.config.node_id == 1);
         for setting in &self.settings {
             let key = &setting.key;
@@ -168,7 +174,7 @@ impl BrokerSetup {
             config.cluster_id = cluster_id.clone();
             config.telemetry_receiver.clone_from(&receiver);
             config.scram_users.clone_from(&users);
-            // `report_ignored` names them.
+            // `report_ignored` names these settings once for the whole cluster.
             config.ignored_settings.clear();
 
             let port_shift =
@@ -190,7 +196,8 @@ impl ListenerOptions {
     /// Applies the options. In a cluster, this broker's ports are the first broker's plus
     /// `port_shift`.
     fn apply(&self, config: &mut BrokerConfig, port_shift: u16) {
-        // Without `listeners`, only the first one is for clients, and it has its address already.
+        // Without the setting `listeners`, only the first listener is for clients, and it already
+        // has the right address.
         let count = if self.has_listeners { config.listeners.len() } else { 1 };
         for (index, listener) in config.listeners.iter_mut().take(count).enumerate() {
             if self.has_listeners {
@@ -238,8 +245,8 @@ fn is_on_command_line(args: &BrokerArgs, key: &str) -> bool {
     args.properties.iter().any(|setting| setting.key == key)
 }
 
-/// Each further broker of a cluster uses the next port of each listener, so those of two listeners
-/// can collide.
+/// Checks that the port ranges of the listeners do not overlap. Each further broker uses the next
+/// port of each listener, so with three brokers, a listener on 9092 needs 9092 to 9094.
 fn check_port_ranges(listeners: &[ListenerConfig], brokers: i32) -> anyhow::Result<()> {
     let mut ports: Vec<_> =
         listeners.iter().map(|listener| (listener.bind.port(), &listener.name)).collect();
@@ -262,8 +269,8 @@ fn check_port_ranges(listeners: &[ListenerConfig], brokers: i32) -> anyhow::Resu
 /// Returns the settings of the file, overridden by those of the image's variables. Resolves their
 /// references to secrets.
 ///
-/// `is_on_one_address` says that `--host` restricts the listeners, so the name of the machine may
-/// not lead to them.
+/// `is_on_one_address` means that `--host` restricts the listeners to one address. The machine's
+/// host name may resolve to another address, so it is then not advertised.
 fn read_kafkas_settings(
     args: &BrokerArgs,
     image: Option<&ImageVariables>,
@@ -273,6 +280,8 @@ fn read_kafkas_settings(
     let of_image = image.map(ImageVariables::settings).transpose()?.unwrap_or_default();
     let all: BrokerSettings = of_file.into_iter().chain(of_image).collect();
 
+    // Configure the providers (`config.providers*`) first, because any other setting may refer to
+    // them.
     let mut providers = ConfigProviders::standard();
     let mut unresolved = Vec::new();
     for setting in all.into_properties() {

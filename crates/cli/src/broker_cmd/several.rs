@@ -37,7 +37,7 @@ pub(super) async fn run(
 
     let cluster = tokio::select! {
         started = start(global, args, setup, brokers) => Arc::new(started?),
-        () = stop.asked(1) => return Ok(Outcome::Done),
+        () = stop.first_signal() => return Ok(Outcome::Done),
     };
 
     let executor = Executor::new(&cluster, args.fsync);
@@ -69,12 +69,12 @@ pub(super) async fn run(
     };
     drop(control);
 
-    // Data in memory gains nothing from a clean shutdown, and a test waits for the end of each
-    // cluster.
+    // Skip the clean shutdown of a cluster in memory. There is no data to save, and it would only
+    // delay each test that waits for its cluster to end.
     if !args.memory {
         tokio::select! {
             closed = close(cluster) => closed.context("the brokers did not shut down cleanly")?,
-            () = stop.asked(2) => return Ok(Outcome::Interrupted),
+            () = stop.second_signal() => return Ok(Outcome::Interrupted),
         }
     }
     served.map(|()| Outcome::Done)

@@ -168,8 +168,9 @@ impl PartDecoder {
 
         let Some(bytes) = of_part(self.part, &record.key, &record.value) else { return Ok(()) };
 
-        // A schema id is in a header, or after the byte 0. Skipping records without one saves the
-        // allocation of an error for each plain key.
+        // A schema id is either in a header or after a leading zero byte. If the record can have
+        // none and the topic needs none, skip the decoder, which would allocate an error for each
+        // plain key.
         let may_have_schema_id = bytes.first() == Some(&0) || !record.headers.is_empty();
         if !may_have_schema_id && self.has_subject.get(&record.topic) == Some(&false) {
             return Ok(());
@@ -200,7 +201,7 @@ impl PartDecoder {
         Ok(())
     }
 
-    /// Whether a record without a schema is a fault in this topic.
+    /// Whether this part must have a schema in this topic, so that plain bytes are an error.
     async fn expects_schema(&mut self, topic: &Arc<str>) -> milena_schemas::Result<bool> {
         let Some(registry) = &self.registry else { return Ok(true) };
         if let Some(known) = self.has_subject.get(topic) {
@@ -209,7 +210,8 @@ impl PartDecoder {
 
         let subject = format!("{topic}-{}", of_part(self.part, "key", "value"));
         let exists = match has_subject(registry, &subject).await {
-            // The login may have permissions only for the subjects that exist.
+            // The login may have permissions only for the subjects that exist, so treat a denied
+            // key subject as missing.
             Err(error) if error.kind() == ErrorKind::Denied && self.part == Part::Key => false,
             exists => exists?,
         };

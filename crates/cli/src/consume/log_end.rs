@@ -9,8 +9,8 @@ use milena::consumer::StartAt;
 
 use crate::offsets::Offsets;
 
-/// Takes the positions of partitions without lag, and returns those that are at the end of their
-/// logs.
+/// Returns those of `positions` that are at the end of their logs, according to ListOffsets. The
+/// caller passes the partitions that have no lag.
 ///
 /// The lag alone does not show that: a fetch from a new leader or from a follower can have an old
 /// high watermark.

@@ -67,14 +67,14 @@ pub(super) async fn consume(
     if args.exits_at_end() {
         tokio::select! {
             checked = check_topics(cluster, args) => checked?,
-            () = stop.asked(1) => return Ok(Outcome::Done),
+            () = stop.first_signal() => return Ok(Outcome::Done),
         }
     }
 
     let mut consumer = subscribe(cluster, group, args, member.clone())?;
     let read = tokio::select! {
         read = member.read(&mut consumer, printer, args.exits_at_end()) => read,
-        () = stop.asked(1) => Ok(()),
+        () = stop.first_signal() => Ok(()),
     };
 
     // This revokes the partitions, and the listener commits.
@@ -141,8 +141,9 @@ struct Member {
     until: Option<StartAt>,
     /// `None` if the member commits nothing.
     commit_interval: Option<Duration>,
-    /// Whether partitions without records get an offset too. Otherwise a second run with `-o end`
-    /// would skip the records in between.
+    /// Whether to commit the start position of a partition that has returned no records. Without
+    /// that, a second run with `-o end` would skip the records that were written between the two
+    /// runs.
     commits_start: bool,
     is_verbose: bool,
 }
@@ -160,8 +161,10 @@ struct MemberProgress {
     unread: BTreeSet<TopicPartition>,
     /// The end of the last rebalance. `None` during a rebalance.
     assigned_at: Option<Instant>,
+    /// Whether a callback of the rebalance listener is running. See [`Member::poll`].
     is_in_listener: bool,
-    /// Why `-o` was not applied. A poll may return an earlier error of the same rebalance instead.
+    /// The error with which applying `-o` has failed. It is kept here, because `poll` may return an
+    /// earlier error of the same rebalance instead.
     start_error: Option<milena::Error>,
 }
 
@@ -365,8 +368,8 @@ impl RebalanceListener for Member {
 }
 
 impl MemberProgress {
-    /// Keeps the start of a partition for a commit, in case its first records cannot be written
-    /// out.
+    /// Makes the offset of a partition's first record the offset to commit, so that the start is
+    /// committed even if these records cannot be written out.
     fn note_first_records(&mut self, partition: &TopicPartition, records: &ConsumerRecords) {
         if self.unread.remove(partition)
             && let Some(Ok(first)) = records.iter().next()
@@ -394,7 +397,8 @@ impl MemberProgress {
         self.uncommitted.clone()
     }
 
-    /// Returns the positions of the partitions that have no lag, but have not reached their ends.
+    /// Returns the positions of the partitions that have no lag, but are still before the end that
+    /// `-e` expects. Their logs may have become shorter.
     fn positions_before_lost_ends(&self, control: &GroupControl) -> Offsets {
         let mut positions = Offsets::new();
         for (partition, end) in &self.ends {
@@ -408,6 +412,8 @@ impl MemberProgress {
         positions
     }
 
+    /// Whether `-e` has read all owned partitions to their ends. A partition's end is fixed the
+    /// first time that its position and lag are known here.
     fn is_at_end(&mut self, control: &GroupControl) -> bool {
         if self.ends.is_empty() {
             let has_timed_out =

@@ -40,27 +40,28 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
     }
 
     let stop = Stop::listen_with(os::stdout_closed())?;
-    let lent = decoder.as_mut();
+    // Only lend the decoder to the printer, because its failures are reported at the end.
+    let borrowed_decoder = decoder.as_mut();
     let outcome = Cluster::with(global, async |cluster| {
-        let printer = Printer::new(format, lent, args.count, stop.clone());
+        let printer = Printer::new(format, borrowed_decoder, args.count, stop.clone());
         match (&args.share_group, group) {
             (Some(group), _) => tokio::select! {
                 outcome = Box::pin(share_member::consume(cluster, group, args, printer, &stop)) => {
                     outcome
                 }
-                () = stop.asked(2) => Ok(Outcome::Interrupted),
+                () = stop.second_signal() => Ok(Outcome::Interrupted),
             },
             (None, Some(group)) => tokio::select! {
                 outcome = Box::pin(
                     member::consume(global, cluster, group, args, printer, &stop)
                 ) => outcome,
                 // After the first signal, the member commits and leaves its group.
-                () = stop.asked(2) => Ok(Outcome::Interrupted),
+                () = stop.second_signal() => Ok(Outcome::Interrupted),
             },
             (None, None) => tokio::select! {
                 outcome = Box::pin(standalone::consume(cluster, args, printer)) => outcome,
                 // A consumer that follows a topic usually ends with Ctrl-C.
-                () = stop.asked(1) => Ok(Outcome::Done),
+                () = stop.first_signal() => Ok(Outcome::Done),
             },
         }
     })

@@ -38,9 +38,10 @@ impl<'a> Printer<'a> {
         stop: Stop,
     ) -> Self {
         let watchdog = tokio::spawn(async move {
-            stop.asked(1).await;
+            stop.first_signal().await;
             sleep(BLOCKED_WRITE_TIMEOUT).await;
-            // No message: standard error may be the same pipe.
+            // Exit as after Ctrl-C. Print no message, because standard error may be the same
+            // blocked pipe.
             process::exit(130);
         });
 
@@ -156,6 +157,7 @@ impl<'a> Printer<'a> {
         })
     }
 
+    /// Returns whether the output is still open. If it is closed, the printer is done.
     fn flush(&mut self, was_open: bool) -> anyhow::Result<bool> {
         let is_open = was_open && self.sink.flush()?;
         if !is_open {

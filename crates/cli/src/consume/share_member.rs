@@ -25,11 +25,11 @@ use crate::{Outcome, say, usage_error};
 /// How often the member reports failed acknowledgements, and checks whether `-e` has reached the
 /// end.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How long `-e` waits for records of a partition without a start offset. Kafka reports none before
-/// the first acknowledgement.
+/// How long `-e` waits for records of a partition in which the group has no start offset. Kafka
+/// reports that offset only after the first acknowledgement.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the start waits to learn whether the group exists. The member does not poll in that
-/// time, so it cannot warn of a missing coordinator.
+/// How long the member waits at its start to learn whether the group exists. This is short, because
+/// the member does not poll meanwhile, and so cannot warn of a missing coordinator.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of max.poll.records.
 const POLL_RECORDS_MAX: u64 = 500;
@@ -48,7 +48,7 @@ pub(super) async fn consume(
     if let Some(decoder) = printer.decoder() {
         tokio::select! {
             ready = decoder.wait_for_registry(args.topics()) => ready?,
-            () = stop.asked(1) => return Ok(Outcome::Done),
+            () = stop.first_signal() => return Ok(Outcome::Done),
         }
     }
 
@@ -60,7 +60,7 @@ pub(super) async fn consume(
     let member = ShareMember { admin, group, args };
     let read = tokio::select! {
         read = member.read(&mut consumer, printer) => read,
-        () = stop.asked(1) => Ok(()),
+        () = stop.first_signal() => Ok(()),
     };
 
     let closed = consumer.close(CLOSE_TIMEOUT).await;
@@ -184,7 +184,7 @@ impl ShareMember<'_> {
             .with_context(|| format!("cannot set share.auto.offset.reset of group {group} for -o"))
     }
 
-    /// Returns the ends of the partitions that have records.
+    /// Returns the end offsets of the partitions that are not empty.
     async fn end_offsets(&self) -> anyhow::Result<Offsets> {
         let topics = self
             .args

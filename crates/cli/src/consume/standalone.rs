@@ -113,6 +113,8 @@ async fn ends(
     if let Some(until) = args.until {
         let limits =
             consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), until))).await?;
+
+        // All three maps have the same keys. An --until before the start leaves nothing to read.
         for ((end, limit), start) in ends.values_mut().zip(limits.values()).zip(starts.values()) {
             *end = (*end).min(*limit.max(start));
         }

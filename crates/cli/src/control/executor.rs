@@ -161,7 +161,8 @@ impl Executor {
 
     async fn end_later(self: Arc<Self>, handle: u64, delay: Duration) {
         tokio::time::sleep(delay).await;
-        // A broker cannot restart while it has certain other faults.
+        // Retry, because ending a kill restarts the broker, and that fails while the broker has
+        // certain other faults, such as a broken disk.
         while self.cluster.strong_count() > 0
             && let Err(error) = self.end_fault(handle).await
         {
@@ -178,20 +179,23 @@ impl Executor {
     }
 
     async fn end_test(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
-        // A test can time out while its last fault begins. If other faults keep that one from
-        // finishing, they must still end.
+        // A test can time out while its last fault is still being applied. Wait until that fault is
+        // in the journal, so that it ends too. The wait is limited, because other faults may block
+        // it, and they must end in any case.
         if !self.beginning_faults.is_closed() {
             let _ = tokio::time::timeout(WAIT_TIMEOUT, self.beginning_faults.closed()).await;
         }
 
         let Some(cleanup) = self.journal.lock().end_test() else { return Ok(()) };
+
+        // Cancel the scenarios, and wait until they have stopped.
         for scenario in &cleanup.scenarios {
             scenario.send_replace(());
             scenario.closed().await;
         }
 
-        // A fault that cannot end must not keep the others active. It is not an error if its timer
-        // or a scenario has ended it meanwhile.
+        // If one fault cannot end, still end the others. Try a second time after an error: if the
+        // fault's timer or a scenario has ended it meanwhile, that attempt succeeds.
         let mut outcome = Ok(());
         for handle in cleanup.faults {
             if self.end_fault(handle).await.is_err() {
@@ -214,8 +218,8 @@ impl Executor {
         cluster.wait(what, EmbeddedCluster::is_recovered).await.map_err(control_error)
     }
 
-    /// Restarts and resumes the brokers that a cancelled scenario has left behind. These are the
-    /// ones that no fault explains.
+    /// Restarts and resumes the brokers that a cancelled scenario has left down or paused. A broker
+    /// that is in this state because of an active fault stays as it is.
     async fn revive_brokers(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
         for broker in cluster.status() {
             let remedy = match broker.state {
@@ -238,6 +242,7 @@ impl Executor {
         Ok(())
     }
 
+    /// Applies a command that ends faults, such as `restart` or `heal`, and marks them as ended.
     async fn remedy(
         &self,
         cluster: &EmbeddedCluster,
@@ -386,7 +391,8 @@ async fn wait_for_leader(
     let deadline = Instant::now() + timeout;
     loop {
         let found = partition(cluster, topic, id);
-        // The controller lists a killed broker until its session ends.
+        // The controller keeps a killed broker as leader and in the ISR until its session expires,
+        // so also check which brokers run.
         let running = cluster.running();
         let is_down = |broker: &&i32| !running.contains(broker);
         let down: Vec<_> = found.isr.iter().filter(is_down).collect();

@@ -13,7 +13,8 @@ pub(super) async fn apply(
 ) -> Result<Option<FaultGuard>, ControlError> {
     let millis = Duration::from_millis;
     let done = match *command {
-        // This only checks the ids. The journal drops the guards.
+        // This only checks the broker ids. The network partition ends when the journal drops its
+        // guard.
         Command::Join { a, b } => cluster.faults(a).and(cluster.faults(b)).map(|_| None),
         Command::Kill { broker } => cluster.kill(broker).map(|()| None),
         Command::Stop { broker } => cluster.stop(broker).await.map(|()| None),

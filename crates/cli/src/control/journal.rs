@@ -66,6 +66,7 @@ impl FaultJournal {
         began_at: i64,
         for_ms: Option<u64>,
     ) -> u64 {
+        // A new fault can end an earlier one: a kill ends a pause.
         self.end_by(&command);
         self.forget_oldest_ended();
 
@@ -128,7 +129,8 @@ impl FaultJournal {
             .iter()
             .filter(|entry| entry.is_active() && entry.fault.fault > before)
             .collect();
-        // Restarts come last, because a broker cannot start on a broken disk.
+        // Faults without a guard, such as kills, end last, because a broker cannot restart while
+        // its disk is still broken.
         active.sort_by_key(|entry| entry.guard.is_none());
 
         let mut cleanup = TestCleanup::default();
@@ -156,8 +158,8 @@ impl FaultJournal {
         self.end_where(|fault| is_ended_by(&fault.command, command));
     }
 
-    /// Ends one fault. If that needs a command, returns the command instead. A fault that has ended
-    /// is not an error.
+    /// Ends one fault. If ending it takes a command, such as `restart` for a kill, returns that
+    /// command for the caller to apply. It is not an error if the fault has already ended.
     pub(super) fn end(&mut self, handle: u64) -> Result<Option<Command>, ControlError> {
         if !(1..=self.last_handle).contains(&handle) {
             return Err(ControlError::failed(format!(
@@ -183,6 +185,7 @@ impl FaultJournal {
             Command::Kill { broker } | Command::Stop { broker } => {
                 Ok(Some(Command::Restart { broker }))
             }
+            // If the broker was paused more than once, only the end of the last pause resumes it.
             Command::Pause { broker } if is_alone => Ok(Some(Command::Resume { broker })),
             Command::Play { .. } => {
                 Err(ControlError::failed("a scenario ends by itself: wait for it"))

@@ -26,17 +26,21 @@ pub(super) async fn produce(
 
     let mut batches = BTreeMap::<i32, Vec<NewRecord>>::new();
     let mut places = Vec::new();
-    for (record, in_turn) in records.into_iter().zip((0..count).cycle()) {
-        let of_key = |key: &Base64| partition_for_key(&key.0, count.try_into().unwrap_or(1));
-        let partition =
-            record.partition.or_else(|| record.key.as_ref().map(of_key)).unwrap_or(in_turn);
+    for (record, round_robin) in records.into_iter().zip((0..count).cycle()) {
+        let partition = match (record.partition, &record.key) {
+            (Some(partition), _) => partition,
+            (None, Some(key)) => partition_for_key(&key.0, count.try_into().unwrap_or(1)),
+            (None, None) => round_robin,
+        };
+
         let batch = batches.entry(partition).or_default();
         let index = i64::try_from(batch.len()).unwrap_or_default();
         places.push(PlaceInBatch { partition, index });
         batch.push(new_record(record));
     }
 
-    // A partition that does not exist comes first, so that its error precedes all writes.
+    // Sort partitions that do not exist to the front, so that the command fails before it has
+    // written anything.
     let mut batches = Vec::from_iter(batches);
     batches.sort_by_key(|(partition, _)| (0..count).contains(partition));
 

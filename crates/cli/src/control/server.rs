@@ -16,7 +16,7 @@ use super::session::{self, InputEnd};
 
 /// The maximum number of connections that have not sent the secret yet. At the limit, a new one
 /// closes the oldest, so idle connections cannot lock the owner out.
-const MAX_STRANGERS: usize = 64;
+const MAX_PENDING_LOGINS: usize = 64;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Serves the control port of a data directory until it is dropped.
@@ -27,7 +27,8 @@ pub(crate) struct ControlServer {
 }
 
 impl ControlServer {
-    /// Opens a port, and names it in `dir`.
+    /// Opens a port on the loopback address, and writes the file in `dir` through which clients
+    /// find it.
     ///
     /// # Errors
     /// An I/O error.
@@ -48,7 +49,7 @@ impl Drop for ControlServer {
 async fn accept(listener: TcpListener, port: ControlPort, executor: Arc<Executor>) {
     let mut logins = JoinSet::<io::Result<TcpStream>>::new();
     let mut sessions = JoinSet::new();
-    let mut strangers = VecDeque::<AbortHandle>::new();
+    let mut pending = VecDeque::<AbortHandle>::new();
 
     loop {
         tokio::select! {
@@ -59,15 +60,17 @@ async fn accept(listener: TcpListener, port: ControlPort, executor: Arc<Executor
                 let executor = Arc::clone(&executor);
                 sessions.spawn(session::serve(executor, input, output, InputEnd::EndsSession));
             },
-            // An aborted login keeps its socket until it is joined.
-            accepted = listener.accept(), if logins.len() <= MAX_STRANGERS => match accepted {
+            // The limit also counts aborted logins, which keep their sockets until they are joined.
+            accepted = listener.accept(), if logins.len() <= MAX_PENDING_LOGINS => match accepted {
                 Ok((mut stream, _)) => {
                     let port = port.clone();
                     let login = async move { port.admit(&mut stream).await.map(|()| stream) };
-                    strangers.retain(|login| !login.is_finished());
-                    strangers.push_back(logins.spawn(login));
+                    pending.retain(|login| !login.is_finished());
+                    pending.push_back(logins.spawn(login));
 
-                    if strangers.len() > MAX_STRANGERS && let Some(oldest) = strangers.pop_front() {
+                    if pending.len() > MAX_PENDING_LOGINS
+                        && let Some(oldest) = pending.pop_front()
+                    {
                         oldest.abort();
                     }
                 }

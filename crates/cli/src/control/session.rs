@@ -129,8 +129,8 @@ impl Session {
             command => Box::pin(executor.execute(command, for_ms)),
         };
 
-        // Tasks start in any order. This poll makes the commands that need not wait take effect in
-        // the order of their lines.
+        // Poll once before spawning, because spawned tasks start in any order. That way, the
+        // commands that do not have to wait take effect in the order of their lines.
         if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return Some(response_line(&id, result));
         }
@@ -170,6 +170,7 @@ impl Session {
         Ok(json!({}))
     }
 
+    /// Cancels the requests that must not outlive the input. The others still run to their end.
     fn cancel_at(&self, input_end: InputEnd) {
         for request in self.running.values() {
             let ends_with_cluster = request.is_scenario && input_end == InputEnd::EndsCluster;

@@ -44,8 +44,8 @@ pub(crate) async fn serve_stdio(executor: Arc<Executor>) -> io::Result<()> {
     Ok(())
 }
 
-/// The standard streams can only block. Returns a pipe to the thread, and a channel that closes
-/// when the thread ends.
+/// Runs `copy` on a thread of its own, because the standard streams have only blocking I/O. Returns
+/// a pipe to the thread, and a channel that closes when the thread ends.
 fn copy_in_thread(
     name: &str,
     copy: fn(&Handle, DuplexStream) -> io::Result<()>,
@@ -55,7 +55,7 @@ fn copy_in_thread(
     let runtime = Handle::current();
 
     thread::Builder::new().name(name.to_owned()).spawn(move || {
-        // The session sees each error as the end of its pipe.
+        // Ignore the error: the session notices that its pipe has closed.
         let _ = copy(&runtime, far);
         drop(running);
     })?;

@@ -29,6 +29,7 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
     let mut errors = Vec::new();
     for mut plan in plans {
         if !args.dry_run {
+            // Keep only the changes that succeed, because only they are printed.
             let results = plan.apply(admin).await?.into_iter().zip(plan.changes);
             plan.changes = Vec::new();
             for ((_, result), change) in results {

@@ -329,7 +329,8 @@ fn text(name: &str) -> String {
     if name.is_empty() { "-".to_owned() } else { printable_line(name) }
 }
 
-/// Formats the lag of a group. `62+` leaves out partitions whose lag is unknown.
+/// Formats the total lag of a group. A `+`, as in `62+`, means that the lag of some partitions is
+/// unknown.
 fn total(group: &GroupLag) -> String {
     match group.total() {
         Some(lag) if group.is_total_partial() => format!("{lag}+"),

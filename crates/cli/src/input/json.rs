@@ -18,8 +18,9 @@ use super::{LineError, LineHeader, LineRecord};
 /// The object is not a record, or has an unknown field.
 pub(super) fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
     let record: JsonRecord<'_, Bytes<'_>> = serde_json::from_slice(line).map_err(|error| {
-        // A part that was decoded with a schema is usually not a string, so parsing fails before
-        // its encoding is known.
+        // A part that `consume` has decoded with a schema is usually not a string, so parsing fails
+        // before it reaches the field with the encoding. Search the line for that field, to give
+        // the better error.
         let is_decoded = |name: &&str| {
             memchr::memmem::find(line, format!("\"{name}_encoding\":\"json\"").as_bytes()).is_some()
         };
@@ -54,8 +55,9 @@ pub(super) fn parse_with_schemas(
             }
             (_, Some(Encoding::Json)) => Err(LineError::NeedsSchema(what)),
             (None, _) => Ok(None),
-            // Encoded bytes start with 0, and can be valid UTF-8. A schema for strings would accept
-            // them.
+            // Refuse bytes that are already encoded with a schema. They are either base64, or a
+            // string that starts with the byte 0. A schema for strings would accept them, and
+            // encode them twice.
             (Some(json), _)
                 if has_schema && (encoding.is_some() || json.starts_with(r#""\u0000"#)) =>
             {
@@ -91,7 +93,8 @@ impl<'a, T> JsonRecord<'a, T> {
             key: part("key", self.key, self.key_encoding)?,
             value: part("payload", self.payload, self.payload_encoding)?,
             partition: self.partition,
-            // -1 means "no timestamp", but a producer cannot send it.
+            // -1 means "no timestamp", but a producer cannot send that value, so leave the
+            // timestamp unset.
             timestamp: self.ts.filter(|ts| *ts != -1),
         })
     }

@@ -60,8 +60,9 @@ fn ignores_hang_up() -> bool {
 /// Returns when the reader of standard output has closed its pipe. Never returns for a file, or if
 /// the system does not report it.
 pub(crate) async fn stdout_closed() {
-    // A `Receiver` registers for errors without waking up for each write. Its checks would refuse
-    // this end, and make it nonblocking.
+    // A `Receiver` lets us wait for an error on the pipe without waking up for each write. It is
+    // created unchecked, because the checked constructor would refuse the writing end of a pipe,
+    // and would make it nonblocking.
     if let Ok(stdout) =
         io::stdout().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd_unchecked)
         && stdout.ready(Interest::ERROR).await.is_ok()

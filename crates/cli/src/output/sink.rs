@@ -29,7 +29,7 @@ impl<W: Write> Sink<W> {
         &mut self,
         print: impl FnOnce(&mut EscapingWriter<W>) -> io::Result<()>,
     ) -> anyhow::Result<bool> {
-        still_read(print(&mut self.out))
+        is_still_open(print(&mut self.out))
     }
 
     /// Writes the buffer. Returns false like [`print`](Self::print).
@@ -37,7 +37,7 @@ impl<W: Write> Sink<W> {
     /// # Errors
     /// Like [`print`](Self::print).
     pub(crate) fn flush(&mut self) -> anyhow::Result<bool> {
-        still_read(self.out.flush())
+        is_still_open(self.out.flush())
     }
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn print_lines(objects: impl IntoIterator<Item = Value>) -> anyhow::R
     print(&lines.concat())
 }
 
-fn still_read(outcome: io::Result<()>) -> anyhow::Result<bool> {
+fn is_still_open(outcome: io::Result<()>) -> anyhow::Result<bool> {
     match outcome {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),

@@ -87,8 +87,8 @@ pub(crate) fn printable_line(text: &str) -> String {
     escape(text.as_bytes(), &[])
 }
 
-/// Characters get the escapes of JSON. So a line of JSON that is copied from the terminal still has
-/// its value.
+/// Escapes control characters in JSON's notation, so that a line of JSON that is copied from the
+/// terminal still has the same value.
 fn escape(bytes: &[u8], allowed: &[char]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

@@ -43,9 +43,9 @@ impl RecordEncoder {
         args.line_format().with_schemas(self.key.is_some(), self.value.is_some())
     }
 
-    /// Whether a header of the input holds the former schema id of a part that is encoded again.
-    /// Readers prefer such a header, so they would take the new id at the start of the bytes for
-    /// data.
+    /// Whether to drop a header of the input, because it holds the old schema id of a key or value
+    /// that is encoded again. Deserializers prefer such a header, so they would mistake the new id
+    /// at the start of the bytes for data.
     pub(crate) fn replaces_header(&self, name: &str) -> bool {
         (self.key.is_some() && name == "__key_schema_id")
             || (self.value.is_some() && name == "__value_schema_id")
@@ -76,7 +76,8 @@ impl RecordEncoder {
     }
 }
 
-/// A key that is a string needs no quotes, as in `us:{"mag":5.3}`.
+/// Encodes a key, which may be a string without quotes, such as `us` in the line `us:{"mag":5.3}`.
+/// A key such as `42` is first tried as a JSON number, and then as a string.
 fn encode_key(
     encoder: &JsonEncoder,
     text: &[u8],

@@ -34,7 +34,7 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
     let encoder = tokio::select! {
         biased;
         encoder = Box::pin(RecordEncoder::new(global, args)) => encoder?,
-        () = stop.asked(1) => return Ok(Outcome::Interrupted),
+        () = stop.first_signal() => return Ok(Outcome::Interrupted),
     };
 
     let cluster = Cluster::connect(global).await?;
@@ -83,8 +83,14 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
 fn print_report(end: &End, to: &str, took: Duration) -> anyhow::Result<()> {
     let report = match &end.commits {
         // Leave out the totals, which would include the aborted records.
-        Some(commits) if end.error.is_some() || end.interrupted => commits.report(false),
-        Some(commits) => commits.report(true) + &end.totals.report(to, took),
+        Some(commits) if end.error.is_some() || end.interrupted => {
+            let is_complete = false;
+            commits.report(is_complete)
+        }
+        Some(commits) => {
+            let is_complete = true;
+            commits.report(is_complete) + &end.totals.report(to, took)
+        }
         None => end.totals.report(to, took),
     };
     print(&report).map(drop)
@@ -118,10 +124,14 @@ async fn send(
 
     let producer = tokio::select! {
         producer = client::transactional_producer(cluster, &settings) => producer?,
-        () = stop.asked(1) => return Ok(pipeline.end(Some(pipeline::StopReason::Interrupted))),
+        () = stop.first_signal() => {
+            return Ok(pipeline.end(Some(pipeline::StopReason::Interrupted)));
+        }
     };
     report_missing_topic(producer.metadata(), args.topic().to_owned());
 
+    // With a limit on its size, also commit a transaction after half of transaction.timeout.ms, so
+    // that slow input does not make it time out.
     let time = args.transaction_size.map(|_| client::transaction_timeout(cluster, &settings) / 2);
     let limits = LineLimits { lines: args.transaction_size, time };
     let end = pipeline.run_transactions(producer, LineInput::new(source, input_end)?, limits).await;
@@ -133,7 +143,7 @@ async fn send(
     let markers = transactions::wait_for_markers(&admin, id);
     tokio::select! {
         _ = tokio::time::timeout(pipeline::FLUSH_LIMIT, markers) => {}
-        () = stop.asked(2) => {}
+        () = stop.second_signal() => {}
     }
     Ok(end)
 }

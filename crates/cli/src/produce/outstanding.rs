@@ -17,9 +17,11 @@ pub(crate) trait Pending: Future + Unpin {
 
 /// The deliveries of each partition, in the order of sending.
 ///
-/// The results of a partition arrive in that order, so only its oldest delivery is checked, which
-/// needs no task or allocation for each record. Each partition has its own queue, or one without a
-/// leader would hide the results of the others, and add to their latency.
+/// The results of a partition arrive in that order, so only its oldest delivery is checked. That
+/// needs no task or allocation for each record.
+///
+/// Each partition has its own queue. In a common queue, a partition without a leader would hold
+/// back the results of the others, and add to their measured latency.
 #[derive(Debug)]
 pub(crate) struct Outstanding<D> {
     queues: BTreeMap<i32, VecDeque<Sent<D>>>,
@@ -80,13 +82,16 @@ impl<D: Pending> Outstanding<D> {
     }
 
     /// Takes the oldest deliveries of each partition that have a result, without waiting.
-    pub(crate) fn harvest(&mut self, mut settle: impl FnMut(FinishedDelivery<D::Output>)) {
+    pub(crate) fn take_finished(
+        &mut self,
+        mut on_finished: impl FnMut(FinishedDelivery<D::Output>),
+    ) {
         let mut now = None;
         for queue in self.queues.values_mut() {
             while let Some(sent) = queue.front_mut()
                 && let Some(outcome) = sent.delivery.result()
             {
-                settle(sent.finish(outcome, *now.get_or_insert_with(Instant::now)));
+                on_finished(sent.finish(outcome, *now.get_or_insert_with(Instant::now)));
                 queue.pop_front();
                 self.len -= 1;
             }
@@ -140,14 +145,14 @@ mod tests {
 
         let mut seen = Vec::new();
         second.send("b").unwrap();
-        outstanding.harvest(|settled| seen.push(settled.line));
+        outstanding.take_finished(|settled| seen.push(settled.line));
         assert_eq!(seen, [0; 0], "the first is still on its way");
         assert_eq!(outstanding.len(), 2);
 
         first.send("a").unwrap();
         let settled = outstanding.next().await;
         assert_eq!((settled.outcome, settled.line, settled.bytes), (Ok("a"), 1, 10));
-        outstanding.harvest(|settled| seen.push(settled.line));
+        outstanding.take_finished(|settled| seen.push(settled.line));
         assert_eq!(seen, [2]);
         assert!(outstanding.is_empty());
     }
@@ -164,7 +169,7 @@ mod tests {
         }
 
         let mut seen = vec![outstanding.next().await.line];
-        outstanding.harvest(|settled| seen.push(settled.line));
+        outstanding.take_finished(|settled| seen.push(settled.line));
         assert_eq!((seen, outstanding.len()), (vec![2, 3], 1));
     }
 
@@ -176,7 +181,7 @@ mod tests {
         }
         assert_eq!(outstanding.len(), MAX_OUTSTANDING);
         let mut settled = 0;
-        outstanding.harvest(|_| settled += 1);
+        outstanding.take_finished(|_| settled += 1);
         assert_eq!(settled, MAX_OUTSTANDING);
     }
 }

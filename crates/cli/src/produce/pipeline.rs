@@ -29,7 +29,7 @@ pub(super) const FLUSH_LIMIT: Duration = Duration::from_secs(10);
 /// megabytes on a slow link.
 const CLOSE_LIMIT: Duration = Duration::from_mins(10);
 /// The number of records to send before the results are checked again.
-const HARVEST_EVERY: u32 = 256;
+const COUNT_RESULTS_EVERY: u32 = 256;
 
 /// The state of one run of `milena produce`.
 pub(super) struct Pipeline<'a> {
@@ -48,7 +48,7 @@ pub(super) struct Pipeline<'a> {
     pub(super) topic_creation: TopicCreation,
     pub(super) stop: Stop,
     bytes_read: u64,
-    since_harvest: u32,
+    sent_since_count: u32,
 }
 
 /// The reason why sending ended before the end of the input.
@@ -152,7 +152,7 @@ impl<'a> Pipeline<'a> {
             topic_creation: TopicCreation::default(),
             stop,
             bytes_read: 0,
-            since_harvest: 0,
+            sent_since_count: 0,
         }
     }
 
@@ -173,7 +173,7 @@ impl<'a> Pipeline<'a> {
     }
 
     pub(super) fn end(mut self, halt: Option<StopReason>) -> End {
-        self.outstanding.harvest(|settled| settle(&mut self.totals, settled));
+        self.outstanding.take_finished(|finished| add_to_totals(&mut self.totals, finished));
         self.progress.clear();
         if let Some(hint) = self.hints.check_end(&self.format) {
             self.progress.say(&hint);
@@ -209,9 +209,9 @@ impl<'a> Pipeline<'a> {
                 self.send_line(to, number, line, &input.name).await?;
                 sent += 1;
                 self.bytes_read += line.len() as u64 + 1;
-                self.since_harvest += 1;
-                if self.since_harvest >= HARVEST_EVERY {
-                    self.harvest();
+                self.sent_since_count += 1;
+                if self.sent_since_count >= COUNT_RESULTS_EVERY {
+                    self.count_finished_deliveries();
                 }
 
                 // The time limit counts from the first line.
@@ -240,14 +240,14 @@ impl<'a> Pipeline<'a> {
         let next = loop {
             tokio::select! {
                 biased;
-                () = self.stop.asked(1) => return Err(StopReason::Interrupted),
+                () = self.stop.first_signal() => return Err(StopReason::Interrupted),
                 next = input.next() => break next?,
                 () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now).into()),
                     if due.is_some() => return Ok(None),
-                settled = self.outstanding.next() => settle(&mut self.totals, settled),
+                finished = self.outstanding.next() => add_to_totals(&mut self.totals, finished),
                 () = tokio::time::sleep(INTERVAL) => {}
             }
-            self.harvest();
+            self.count_finished_deliveries();
         };
 
         // The input may have ended only because a signal has killed its writer. See `InputEnd`.
@@ -311,7 +311,7 @@ impl<'a> Pipeline<'a> {
         let sent = tokio::select! {
             biased;
             sent = to.send(record) => sent,
-            () = self.stop.asked(1) => return Err(StopReason::Interrupted),
+            () = self.stop.first_signal() => return Err(StopReason::Interrupted),
             never = collect_results(&mut self.outstanding, &mut self.totals) => match never {},
         };
         if let Some(notice) = self.topic_creation.take_notice(self.topic) {
@@ -355,12 +355,12 @@ impl<'a> Pipeline<'a> {
         loop {
             tokio::select! {
                 biased;
-                () = stop.asked(1) => return Err(StopReason::Interrupted),
+                () = stop.first_signal() => return Err(StopReason::Interrupted),
                 () = &mut wait => return Ok(()),
-                settled = self.outstanding.next() => settle(&mut self.totals, settled),
+                finished = self.outstanding.next() => add_to_totals(&mut self.totals, finished),
                 () = tokio::time::sleep(INTERVAL) => {}
             }
-            self.harvest();
+            self.count_finished_deliveries();
         }
     }
 
@@ -370,20 +370,20 @@ impl<'a> Pipeline<'a> {
         while self.outstanding.is_full() {
             tokio::select! {
                 biased;
-                () = stop.asked(1) => return Err(StopReason::Interrupted),
-                settled = self.outstanding.next() => settle(&mut self.totals, settled),
+                () = stop.first_signal() => return Err(StopReason::Interrupted),
+                finished = self.outstanding.next() => add_to_totals(&mut self.totals, finished),
                 () = tokio::time::sleep(INTERVAL) => {}
             }
-            self.harvest();
+            self.count_finished_deliveries();
         }
         Ok(())
     }
 
     /// Collects the available results, and shows the progress.
-    pub(super) fn harvest(&mut self) {
-        self.since_harvest = 0;
+    pub(super) fn count_finished_deliveries(&mut self) {
+        self.sent_since_count = 0;
         let totals = &mut self.totals;
-        self.outstanding.harvest(|settled| settle(totals, settled));
+        self.outstanding.take_finished(|finished| add_to_totals(totals, finished));
 
         if let Some(warning) = self.totals.take_warning(Instant::now()) {
             self.progress.say(&warning);
@@ -399,16 +399,19 @@ impl<'a> Pipeline<'a> {
     /// pressed in the meantime.
     async fn finish(&mut self, producer: &Producer, mut interrupted: bool) -> bool {
         let stop = self.stop.clone();
-        let next_signal = stop.asked(u32::from(interrupted) + 1);
+        // Stop waiting at the next signal, which is the second one if the user has already pressed
+        // Ctrl-C.
+        let next_signal = stop.signal_number(u32::from(interrupted) + 1);
         let is_drained =
             self.drain(producer, next_signal, interrupted.then_some(FLUSH_LIMIT)).await;
         if !is_drained && !interrupted {
             interrupted = true;
-            self.drain(producer, stop.asked(2), Some(FLUSH_LIMIT)).await;
+            self.drain(producer, stop.second_signal(), Some(FLUSH_LIMIT)).await;
         }
 
-        // With acks=0, a record with a result can still be in the socket, and only `close` waits
-        // for a broker that responds to it.
+        // If deliveries are still outstanding, we have given up on them, so close at once.
+        // Otherwise give `close` time: with acks=0, a record counts as delivered while it may still
+        // be in the socket, and only `close` waits for the broker to receive it.
         let timeout = if !self.outstanding.is_empty() {
             Duration::ZERO
         } else if interrupted {
@@ -420,7 +423,7 @@ impl<'a> Pipeline<'a> {
             biased;
             // Ignore the error: the result of each record is counted.
             _ = producer.close(timeout) => !interrupted,
-            () = stop.asked(u32::from(interrupted) + 1) => false,
+            () = stop.signal_number(u32::from(interrupted) + 1) => false,
         }
     }
 
@@ -462,12 +465,12 @@ impl<'a> Pipeline<'a> {
                 () = &mut given_up => return false,
                 // Ignore the error: the result of each record is counted.
                 _ = &mut flush, if !flushed => flushed = true,
-                settled = outstanding.next() => settle(totals, settled),
+                finished = outstanding.next() => add_to_totals(totals, finished),
                 () = &mut expired => return false,
                 () = tokio::time::sleep(INTERVAL) => {}
             }
 
-            outstanding.harvest(|settled| settle(totals, settled));
+            outstanding.take_finished(|finished| add_to_totals(totals, finished));
             progress.show(
                 *bytes_read,
                 totals.records_acknowledged(),
@@ -495,19 +498,19 @@ pub(super) async fn collect_results(
     totals: &mut Totals,
 ) -> Infallible {
     loop {
-        settle(totals, outstanding.next().await);
-        outstanding.harvest(|settled| settle(totals, settled));
+        add_to_totals(totals, outstanding.next().await);
+        outstanding.take_finished(|finished| add_to_totals(totals, finished));
     }
 }
 
-fn settle(totals: &mut Totals, settled: FinishedDelivery<milena::Result<RecordMetadata>>) {
-    match settled.outcome {
+fn add_to_totals(totals: &mut Totals, finished: FinishedDelivery<milena::Result<RecordMetadata>>) {
+    match finished.outcome {
         Ok(placed) => {
-            totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency);
+            totals.acknowledged(placed.partition, placed.offset, finished.bytes, finished.latency);
         }
         Err(error) if error.maybe_written() => {
-            totals.failed(settled.line, format_args!("{error} (may have been written)"));
+            totals.failed(finished.line, format_args!("{error} (may have been written)"));
         }
-        Err(error) => totals.failed(settled.line, error),
+        Err(error) => totals.failed(finished.line, error),
     }
 }

@@ -112,8 +112,8 @@ impl Totals {
         }
     }
 
-    /// Returns a line about new failures, if one is due. An input such as `tail -f` has no end at
-    /// which the totals would show them.
+    /// Returns a warning about new failures, if one is due. An endless input such as `tail -f`
+    /// never reaches the totals, so the user would otherwise not learn of them.
     pub(crate) fn take_warning(&mut self, now: Instant) -> Option<String> {
         let UnreportedFailure { error, .. } =
             self.unreported.take_if(|failure| now >= failure.failed_at + WARNING_DELAY)?;

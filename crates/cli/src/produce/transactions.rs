@@ -61,7 +61,7 @@ impl Pipeline<'_> {
         tokio::select! {
             // Ignore the error: the coordinator ends an open transaction after its timeout.
             _ = producer.close(FLUSH_LIMIT) => {}
-            () = self.stop.asked(2) => {}
+            () = self.stop.second_signal() => {}
         }
         End { commits: Some(commits), ..self.end(halt) }
     }
@@ -87,7 +87,7 @@ impl Pipeline<'_> {
                 biased;
                 result = transaction.commit() => result,
                 // The first Ctrl-C waits for the result.
-                () = self.stop.asked(2) => return Err(StopReason::Interrupted),
+                () = self.stop.second_signal() => return Err(StopReason::Interrupted),
                 never = collect_results(&mut self.outstanding, &mut self.totals) => match never {},
             };
 
@@ -100,7 +100,7 @@ impl Pipeline<'_> {
 
             commits.transactions += 1;
             commits.records += lines;
-            self.harvest();
+            self.count_finished_deliveries();
         }
     }
 }

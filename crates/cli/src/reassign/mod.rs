@@ -19,6 +19,8 @@ use crate::output::{print, print_lines, print_rows, size, successes};
 use crate::{Outcome, say};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// How often [`verify`] reads the replicas before it reports a failure.
+const VERIFY_ATTEMPTS: usize = 20;
 
 pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Outcome> {
     let running = moves_in_progress(admin).await?;
@@ -104,10 +106,10 @@ async fn follow(admin: &Admin, moves: &Moves, is_json: bool) -> anyhow::Result<O
     }
 }
 
-/// Checks that no other client has cancelled the moves. Kafka's brokers learn of their end a little
-/// after the controller.
+/// Checks that no other client has cancelled or replaced the moves. It retries, because Kafka's
+/// brokers learn of a finished move a little later than the controller.
 async fn verify(admin: &Admin, moves: &Moves) -> anyhow::Result<Outcome> {
-    for _ in 0..20 {
+    for _ in 0..VERIFY_ATTEMPTS {
         let current = plan::replicas_of(admin, moves.keys()).await?;
         if moves.iter().all(|(at, one)| current.get(at) == Some(&one.to)) {
             return Ok(Outcome::Done);
@@ -120,6 +122,7 @@ async fn verify(admin: &Admin, moves: &Moves) -> anyhow::Result<Outcome> {
     Ok(Outcome::Failed)
 }
 
+/// Estimates how much the new replicas must still copy to be as large as the largest old one.
 async fn bytes_left(admin: &Admin, running: &Moves) -> milena::Result<u64> {
     let replicas = running.iter().flat_map(|(at, one)| {
         one.from

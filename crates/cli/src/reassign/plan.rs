@@ -73,6 +73,7 @@ pub(super) async fn planned_moves(
         Some(path) => {
             read_plan(path).with_context(|| format!("cannot read the plan {}", path.display()))?
         }
+        // Without a file, the targets start empty, and `spread` fills them in below.
         None => select_partitions(admin, &args.topic)
             .await?
             .into_iter()
@@ -121,8 +122,8 @@ fn read_plan(path: &Path) -> anyhow::Result<Replicas> {
     Ok(targets)
 }
 
-/// Sets the targets. The goals, in this order: different racks within a partition, the same number
-/// of replicas on each broker, few moves.
+/// Chooses the target replicas of each move among `brokers`. The goals, in this order, are
+/// different racks within a partition, the same number of replicas on each broker, and few moves.
 fn spread(
     moves: &mut Moves,
     brokers: &[NodeId],
@@ -178,6 +179,7 @@ fn spread(
                 (new_cost < cost).then_some((cost, index, new))
             });
 
+            // Of the replicas that have a better place, move the one whose current place is worst.
             if let Some((_, index, new)) = improvements.max() {
                 let old = std::mem::replace(&mut one.to[index], new);
                 *load.entry(old).or_default() -= 1;

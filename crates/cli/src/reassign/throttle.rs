@@ -13,7 +13,8 @@ const LEADER_RATE: &str = "leader.replication.throttled.rate";
 const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
-/// The longest value in Kafka's protocol. A longer list is replaced by all replicas of the topic.
+/// The maximum length of a setting's value in Kafka's protocol. A longer list of replicas is
+/// replaced by `*`, which throttles all replicas of the topic.
 const MAX_VALUE_BYTES: usize = i16::MAX as usize;
 
 pub(super) async fn set(admin: &Admin, moves: &Moves, rate: i64) -> anyhow::Result<()> {
@@ -69,6 +70,7 @@ pub(super) async fn clear(admin: &Admin, mut topics: BTreeSet<&str>) -> anyhow::
     Ok(())
 }
 
+/// Returns an empty alteration for each live broker.
 async fn live_brokers(admin: &Admin) -> milena::Result<Vec<ConfigAlteration>> {
     let brokers = admin.describe_cluster().await?.brokers;
     Ok(brokers

@@ -108,6 +108,7 @@ async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
 }
 
 async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
+    // −1 stands for the broker's default.
     let topics = args.topics().into_iter().map(|name| {
         NewTopic::new(name)
             .partitions(args.partitions.unwrap_or(-1))

@@ -30,7 +30,7 @@ pub(super) async fn offsets(global: &Global, args: &OffsetsArgs) -> anyhow::Resu
     Cluster::with(global, async |cluster| {
         tokio::select! {
             outcome = print_offsets(cluster, args) => outcome,
-            () = stop.asked(1) => Ok(Outcome::Interrupted),
+            () = stop.first_signal() => Ok(Outcome::Interrupted),
         }
     })
     .await
