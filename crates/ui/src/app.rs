@@ -60,7 +60,7 @@ pub(crate) fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
 }
 
-/// Adds numbers of offsets. A single offset can be near 2^63.
+/// Adds counts of offsets. The sum saturates, because a single offset can already be near 2^63.
 pub(crate) fn sum_offsets(counts: impl IntoIterator<Item = i64>) -> i64 {
     counts.into_iter().fold(0, i64::saturating_add)
 }

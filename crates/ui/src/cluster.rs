@@ -117,8 +117,8 @@ async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
         broker.faults.push("disk offline".to_owned());
         snapshot.health.failed_disks.push(id);
 
-        // A partition with a second replica in sync gets another leader, or shows that the disk
-        // works again.
+        // Count only the partitions that have no other replica in sync. If there is one, either it
+        // becomes the leader, or it shows that the disk works again.
         if !has_working_disk {
             snapshot.health.diskless += snapshot
                 .partitions()

@@ -82,7 +82,8 @@ impl ClusterConfig {
     /// Starts a consumer with small fetches, whatever the user's file says. The memory limit
     /// depends on them (behaviour ui_06).
     pub(crate) fn consumer(&self, fetch_max_wait_ms: u32) -> milena::Result<Consumer> {
-        self.isolated_consumer(fetch_max_wait_ms, false)
+        let is_committed_only = false;
+        self.isolated_consumer(fetch_max_wait_ms, is_committed_only)
     }
 
     /// Like [`consumer`](Self::consumer). `is_committed_only` overrides the user's isolation.level.

@@ -16,7 +16,7 @@ use crate::cluster::ClusterParams;
 const CHANNEL: &str = "doctor";
 /// The pause between two runs while the health of the cluster stays the same.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The pause while it changes.
+/// The pause between two runs while the health of the cluster changes.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) async fn poll(app: Arc<App>) {

@@ -37,16 +37,18 @@ pub(crate) async fn start(State(app): AppState, Json(request): Json<PlayRequest>
                 json!({ "running": running, "error": error, "progress": *progress.borrow() });
             app.live.publish_state("incident", "incident", &state);
         };
+        let publish_running = || publish(true, None);
+        let publish_ended = |error| publish(false, error);
 
-        publish(true, None);
+        publish_running();
         let played = (app.incident.player)(speed, &|latest| {
             progress.replace(json!(latest));
-            publish(true, None);
+            publish_running();
         });
 
         *app.incident.plot.lock() = played.clone().ok();
         drop(turn);
-        publish(false, played.err());
+        publish_ended(played.err());
     });
     Ok(Json(json!({ "ok": true })))
 }

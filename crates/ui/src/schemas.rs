@@ -57,8 +57,8 @@ pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) ->
 
     let cluster = app.cluster.current().await;
     let of_records = all.into_iter().filter(|subject| {
-        // TopicRecordNameStrategy. The name of a record has no `-`, so `orders-eu-a.B` is not of
-        // the topic `orders`.
+        // Find the subjects of TopicRecordNameStrategy, which are `TOPIC-RECORD`. A record's name
+        // has no `-`, so `orders-eu-a.B` does not belong to the topic `orders`.
         let name = subject.strip_prefix(&topic).and_then(|rest| rest.strip_prefix('-'));
         name.is_some_and(|name| !name.contains('-') && !["key", "value"].contains(&name))
             && cluster.topic(subject).is_none()

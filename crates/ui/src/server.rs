@@ -199,7 +199,8 @@ async fn accept(listener: TcpListener, router: Router, needs_token: bool) {
             .timer(TokioTimer::new())
             .header_read_timeout(header_timeout)
             .max_buf_size(MAX_HEADER_BYTES)
-            // Idle connections must not take all places.
+            // When it is crowded, close each connection after its response, so that idle ones do
+            // not use up the limit.
             .keep_alive(!is_crowded)
             .serve_connection(TokioIo::new(socket), TowerToHyperService::new(router.clone()));
         connections.spawn(connection);

@@ -61,12 +61,18 @@ pub(crate) struct TopicHealth {
     pub(crate) under_replicated: usize,
 }
 
-/// Returns 2 without a leader, 1 with a replica that is not in sync, and otherwise 0.
+const UNDER_REPLICATED: u8 = 1;
+const LEADERLESS: u8 = 2;
+
+/// Returns [`LEADERLESS`], [`UNDER_REPLICATED`], or 0 for a healthy partition. The page receives
+/// these numbers.
 pub(crate) fn severity(partition: &PartitionInfo) -> u8 {
     if partition.leader.is_none() {
-        2
+        LEADERLESS
+    } else if partition.isr.len() < partition.replicas.len() {
+        UNDER_REPLICATED
     } else {
-        u8::from(partition.isr.len() < partition.replicas.len())
+        0
     }
 }
 
@@ -74,7 +80,11 @@ impl TopicHealth {
     pub(crate) fn of(info: &Arc<TopicInfo>) -> Self {
         let count =
             |level| info.partitions.iter().filter(|partition| severity(partition) == level).count();
-        Self { info: Arc::clone(info), leaderless: count(2), under_replicated: count(1) }
+        Self {
+            info: Arc::clone(info),
+            leaderless: count(LEADERLESS),
+            under_replicated: count(UNDER_REPLICATED),
+        }
     }
 
     pub(crate) fn has_problems(&self) -> bool {
@@ -88,6 +98,8 @@ impl TopicHealth {
             .iter()
             .map(|partition| (partition.leader, severity(partition)))
             .collect();
+
+        // The page draws one square for each partition. If not all fit, keep the worst ones.
         if squares.len() > MAX_MAP_SQUARES {
             squares.sort_by_key(|(_, severity)| Reverse(*severity));
             squares.truncate(MAX_MAP_SQUARES);
@@ -142,7 +154,9 @@ impl ClusterSnapshot {
             under_replicated: next.topics.iter().map(|topic| topic.under_replicated).sum(),
             last_replica: next
                 .partitions()
-                .filter(|partition| severity(partition) == 1 && partition.isr.len() == 1)
+                .filter(|partition| {
+                    severity(partition) == UNDER_REPLICATED && partition.isr.len() == 1
+                })
                 .count(),
             ..Health::default()
         };

@@ -40,7 +40,8 @@ impl CommitProgress {
 
             let PartitionLag { committed, share_lag, .. } = *partition;
             let since = match previous.get(id) {
-                // A share group can finish records without moving its start offset.
+                // No progress since the last poll. Also compare the lag of a share group, which can
+                // finish records without moving its start offset.
                 Some(old) if committed == old.committed && share_lag >= old.share_lag => old.since,
                 _ => now,
             };

@@ -99,6 +99,8 @@ impl WatchedGroup {
         of_topic.filter_map(|id| self.progress.stuck_since(id, self.updated_at)).min()
     }
 
+    /// Returns the lag as a time: the age of the first unread record. If the group has moved past
+    /// that record, this is the age that it had when we read it.
     fn behind_ms(&self) -> Option<i64> {
         if self.lag(None)? == 0 {
             return Some(0);

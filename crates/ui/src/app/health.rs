@@ -11,8 +11,8 @@ pub(crate) struct Health {
     pub(crate) silent: Vec<i32>,
     /// Brokers with a log directory that is offline.
     pub(crate) failed_disks: Vec<i32>,
-    /// Partitions whose leader has no log directory left. The metadata of a single broker still
-    /// names it as the leader.
+    /// Partitions whose leader has no working log directory left. They are not counted as
+    /// `leaderless`, because the metadata of a single broker still names it as the leader.
     pub(crate) diskless: usize,
     pub(crate) partitions: usize,
     pub(crate) leaderless: usize,

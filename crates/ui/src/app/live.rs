@@ -23,7 +23,7 @@ const KEPT_MS: i64 = 60_000;
 const MAX_KEPT_BYTES: usize = 4 << 20;
 const MAX_STREAMS: usize = 64;
 const MAX_CHANNELS: usize = 16;
-/// Proxies close silent connections.
+/// How often an idle stream gets a comment line, because proxies close silent connections.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The recent events, and the channels that have subscribers.
@@ -73,8 +73,9 @@ impl EventLog {
         self.changes.push_back(event);
     }
 
-    /// Returns the text of the events after `seen`, and advances it. If some have expired, returns
-    /// `reset` and all kept events.
+    /// Returns the text of the events after the id `seen`, and advances `seen` to the newest event.
+    /// If some of those events have expired, returns the event `reset`, followed by all events that
+    /// are still kept.
     fn read(&self, channels: &[String], seen: &mut i64) -> Vec<Bytes> {
         let mut parts = Vec::new();
         if !(self.last_expired_id..=self.last_id).contains(seen) {

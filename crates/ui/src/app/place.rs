@@ -59,7 +59,9 @@ impl SavedPlaces {
         })
     }
 
-    /// Returns the text that [`parse`](Self::parse) takes. `None` without offsets.
+    /// Returns the text that [`parse`](Self::parse) takes, or `None` if `starts` is empty. For
+    /// example, `since:0.42,1.t1700000000000` starts partition 0 at an offset, and partition 1 at a
+    /// timestamp.
     pub(crate) fn format(
         &self,
         direction: ReadDirection,

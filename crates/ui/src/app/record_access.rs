@@ -70,7 +70,7 @@ pub(crate) struct HistogramParams {
 /// The latest histograms, oldest first.
 pub(crate) type HistogramCache = VecDeque<KeptHistogram>;
 
-/// A kept histogram is used only for a request that agrees in all of this.
+/// A cached histogram is reused only for a request with the same key.
 #[derive(PartialEq)]
 pub(crate) struct HistogramKey {
     pub(crate) topic: Arc<str>,

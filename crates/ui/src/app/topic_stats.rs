@@ -34,7 +34,8 @@ impl History {
         }
     }
 
-    /// Returns the peaks of a few intervals.
+    /// Returns the points of a sparkline: the series is cut into at most [`SPARK_POINTS`]
+    /// intervals, and each gives its maximum.
     pub(crate) fn spark(&self) -> Vec<f64> {
         let values: Vec<f64> = self.0.iter().map(|(_, value)| *value).collect();
         values
@@ -48,6 +49,8 @@ impl History {
     pub(crate) fn growing_since(&self) -> Option<i64> {
         let newest_first = self.0.iter().rev().zip(self.0.iter().rev().skip(1));
         let growing = newest_first.take_while(|((_, new), (_, old))| new > old);
+        // The oldest step of the growth has its start. Skipping two steps leaves none unless there
+        // are three.
         growing.skip(2).last().map(|(_, (started_at, _))| *started_at)
     }
 }
@@ -223,7 +226,8 @@ impl TopicStatsCache {
     }
 }
 
-/// Returns the partitions with a leader. A request for another one would wait for its timeout.
+/// Returns the partitions that have a leader. A request for a partition without one would only wait
+/// until it times out.
 pub(crate) fn led_partitions<'a>(
     partitions: impl IntoIterator<Item = &'a PartitionInfo>,
 ) -> Vec<TopicPartition> {

@@ -30,7 +30,8 @@ pub(super) struct Waits {
 
 struct ProbedPartition {
     preferred_leader: i32,
-    /// delivery.timeout.ms limits their number.
+    /// The records without a result, with the times at which they were sent. The queue is bounded,
+    /// because delivery.timeout.ms fails old records.
     in_flight: VecDeque<(Instant, Delivery)>,
     waits: Waits,
 }

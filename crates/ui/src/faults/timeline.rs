@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::probe::Waits;
 
+/// The time span of the chart.
 const BAND_MS: i64 = 60_000;
 const MAX_CHANGES: usize = 100;
 /// How long after a fault's end the waits of records are still attributed to it. Records that a
@@ -40,6 +41,7 @@ struct PartitionEffect {
 #[derive(Default)]
 pub(super) struct Timeline {
     pub(super) report: WatchedCluster,
+    /// For each partition, its leaders and ISRs over time. The chart draws each as a band.
     bands: Vec<VecDeque<BandSegment>>,
     /// By the fault's handle. Only for faults that began while the probe ran.
     effects: BTreeMap<u64, Vec<PartitionEffect>>,
@@ -135,6 +137,7 @@ impl Timeline {
             for (effect, waits) in
                 self.effects.get_mut(&fault.fault).into_iter().flatten().zip(partitions)
             {
+                // Count only the part of a wait that came after the start of the fault.
                 let wait_ms = waits.longest_ms.min((now - fault.began_at) as f64);
                 effect.longest_wait_ms = effect.longest_wait_ms.max(wait_ms);
                 effect.failed += u64::from(waits.failed);

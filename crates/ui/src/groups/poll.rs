@@ -75,6 +75,8 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     let mut outcome = Ok(());
     snapshot.silent_brokers.clear();
     snapshot.streams_groups = 0;
+
+    // Mark all groups as old. `next_state` removes the mark from those that are updated completely.
     for group in snapshot.groups.values_mut() {
         group.old_since.get_or_insert(group.updated_at);
     }
@@ -104,6 +106,8 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     let names: BTreeSet<String> =
         names.into_iter().take(MAX_GROUPS).map(|(_, name)| name).collect();
 
+    // After an error, a group may be missing only because its broker has not answered, so keep it
+    // unless there are too many.
     if outcome.is_ok() || snapshot.groups.len() > MAX_GROUPS {
         snapshot.groups.retain(|name, _| names.contains(name));
     }
@@ -195,6 +199,8 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
         .values_mut()
         .filter(|group| group.lag(None) > Some(0) && !is_known(group))
         .collect();
+
+    // Take turns: first the groups that were never read, then those that were read longest ago.
     due.sort_by_key(|group| {
         (group.first_unread.as_ref().map(|unread| unread.read_at), Reverse(group.lag(None)))
     });

@@ -8,8 +8,10 @@ use crate::app::AppState;
 use crate::app::groups::{CHANNEL, GroupParams, MAX_GROUPS};
 use crate::http::{ApiError, ApiResult, Paging};
 
-/// Browsers resolve `.` and `..` in a path, even with escapes. So these names, and `~..` and the
-/// like, get a `~` before them.
+/// Returns the name of the group in a segment of a path.
+///
+/// Browsers resolve `.` and `..` in a path, even if they are percent-encoded. So the page sends
+/// these names as `~.` and `~..`. A name that already looks like that gets one more `~`.
 pub(super) fn group_name(mut segment: String) -> String {
     if segment.starts_with('~') && matches!(segment.trim_start_matches('~'), "." | "..") {
         segment.remove(0);
@@ -43,7 +45,8 @@ pub(crate) async fn get(
         .groups
         .get(&name)
         .is_none_or(|group| group.first_unread.is_none() && group.lag(None) > Some(0));
-    // A tab asks again after each poll, so its requests must not start one.
+    // Poll now for the missing figures, unless a tab is open. A tab repeats this request after each
+    // poll, so that would be an endless loop.
     if is_incomplete && !app.live.is_wanted(CHANNEL) {
         snapshot = app.groups.refresh().await;
     }

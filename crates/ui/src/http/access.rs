@@ -123,8 +123,8 @@ impl Access {
 
         let path = request.uri().path();
         let is_read = [Method::GET, Method::HEAD].contains(request.method());
-        // Other sites can link to a page. They cannot start a search: its duration would reveal its
-        // result.
+        // Other sites may link to a page, but may not use the API, even for reads. They cannot see
+        // the response to a search, but its duration would reveal the result.
         if (!is_read || path.starts_with("/api/")) && self.is_from_other_site(request, host) {
             return refuse(StatusCode::FORBIDDEN, "requests from other sites are not allowed");
         }
@@ -132,6 +132,7 @@ impl Access {
             return Ok(cookie);
         }
 
+        // The incident is always allowed, because it plays on a separate cluster.
         if !self.allows_writes() && path != "/api/incident" {
             return refuse(
                 StatusCode::FORBIDDEN,
@@ -139,6 +140,8 @@ impl Access {
             );
         }
 
+        // A form on another site cannot send this content type, so requiring it also protects
+        // against cross-site request forgery.
         let media_type = header(request, "content-type").and_then(|value| value.split(';').next());
         if !media_type.is_some_and(|name| name.trim().eq_ignore_ascii_case("application/json")) {
             return refuse(
@@ -152,7 +155,8 @@ impl Access {
     fn is_own_host(&self, host: &str) -> bool {
         let name = without_port(host);
         let own = self.address.ip();
-        // DNS rebinding needs a name, so a server on all addresses can accept any address.
+        // DNS rebinding needs a host name, so a server that listens on all addresses can safely
+        // accept any IP address.
         let is_own_address = |ip: IpAddr| ip.is_loopback() || ip == own || own.is_unspecified();
 
         name.eq_ignore_ascii_case("localhost")

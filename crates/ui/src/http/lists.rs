@@ -57,7 +57,7 @@ impl BodySender {
 }
 
 /// Returns a response whose body a task writes. The task is cancelled when the client closes the
-/// request. Its error is the last line.
+/// request. If the task fails, its error becomes the last line of the body.
 pub(crate) fn stream<F>(content_type: &'static str, write: impl FnOnce(BodySender) -> F) -> Response
 where
     F: Future<Output = ApiResult<()>> + Send + 'static,

@@ -39,14 +39,14 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    /// Whether the search needs a schema of the last record that the registry has not returned.
-    /// Such a record is never passed over.
+    /// Whether the search needs the key or value that `decoder` has just failed to decode because
+    /// the registry is down. The caller must not skip such a record, because it might match.
     pub(super) fn is_blocked(&self, decoder: &RecordDecoder) -> bool {
         (decoder.key.outage().is_some() && self.search.reads_key())
             || (decoder.value.outage().is_some() && self.search.reads_value())
     }
 
-    /// Returns the row of the last record of the decoder, if it matches.
+    /// Returns the row of `record` if it matches the search. `decoder` must have just decoded it.
     pub(super) fn row_of(
         &self,
         record: &ConsumerRecord,

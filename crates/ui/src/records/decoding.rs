@@ -81,6 +81,7 @@ impl RecordDecoder {
                 None if matches!(bytes_of(record, part).get(5), Some(b'{' | b'[' | b'"')) => {
                     DecodeOutcome::Plain
                 }
+                // A key that is a big-endian number can look like a schema id.
                 None if part == Part::Key => DecodeOutcome::Plain,
                 None => DecodeOutcome::NoRegistry,
                 Some(_) if self.paused_until.is_some_and(|at| Instant::now() < at) => {
@@ -110,7 +111,8 @@ impl RecordDecoder {
         }
     }
 
-    /// Returns the last record with JSON in place of what was decoded.
+    /// Returns the content to search in the record that was decoded last. A decoded key or value
+    /// appears as its JSON.
     pub(super) fn content<'a>(&'a self, record: &'a ConsumerRecord) -> Content<'a> {
         let raw = Content::of(record);
         Content { key: self.key.json_or(raw.key), value: self.value.json_or(raw.value), record }

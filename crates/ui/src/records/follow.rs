@@ -49,7 +49,8 @@ pub(super) async fn follow(
     let mut consumer = app.config.isolated_consumer(LONG_POLL_MS, selection.is_committed_only)?;
     let all = selection.partitions.iter().chain(&selection.unavailable);
 
-    // The first line promises all later records, so the offsets must be known before it.
+    // The first line of the response promises that all later records will follow, so look up the
+    // end offsets before sending it.
     let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
     let start_of = |partition| match (place.start_of(partition), ends.get(&partition)) {
         (Some(StartAt::Offset(offset)), end) => {
@@ -78,6 +79,8 @@ pub(super) async fn follow(
 
             for record in &records {
                 let record = record?;
+                // The budget of this interval is used up. Stop fetching until the interval ends,
+                // and then skip ahead, so that the page stays near the end of the topic.
                 if rows == MAX_ROWS || bytes >= MAX_BYTES {
                     positions.insert(partition, StartAt::Offset(record.offset));
                     read_from(&mut consumer, [])?;
@@ -146,8 +149,9 @@ fn format_place(app: &App, positions: &Positions) -> Option<String> {
         .format(ReadDirection::Forward, known.map(|(id, start)| (id.partition, *start)))
 }
 
-/// Leaves about `count` records to read: those that fit one interval. Returns whether it has
-/// skipped any.
+/// Moves the positions forward until about `count` records are left to read in all partitions
+/// together. `count` is the number that fitted into the last interval. Returns whether any record
+/// was skipped.
 async fn skip_to_newest(app: &App, positions: &mut Positions, count: i64) -> bool {
     let known: Vec<_> = positions
         .iter()

@@ -1,9 +1,10 @@
 //! [`Merge`]: decides which offsets to read next, and merges the rows of all partitions by time. It
 //! does no I/O.
 //!
-//! Kafka reads only forward, so a scan reads blocks, each before the last one. Blocks start with
-//! one record and grow. So large values cost little, and gaps of compaction take few fetches. Rows
-//! of one partition always keep the order of their offsets.
+//! Kafka can only read forward, so a backward scan reads blocks of offsets, each one before the
+//! previous one. The first block has one record, and later ones grow. That way, a topic with large
+//! values is not read far ahead, while the gaps of a compacted topic take only a few fetches. The
+//! rows of one partition always keep the order of their offsets.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -11,6 +12,7 @@ use std::ops::Range;
 use crate::app::place::ReadDirection;
 use crate::app::sum_offsets;
 
+/// A block is at most this many times as long as the previous one of its partition.
 const GROWTH: i64 = 8;
 /// The target size of all blocks that are read at the same time.
 pub(super) const ROUND_BYTES: usize = 4 << 20;
@@ -47,6 +49,9 @@ impl Block {
         }
 
         self.rows.extend(line.map(|line| FoundRow { offset, timestamp, line }));
+
+        // Going forward, the block ends at its last wanted row. Going backward, the newest rows are
+        // wanted, so drop the oldest, whose offset becomes unread again.
         if self.direction == ReadDirection::Forward && self.rows.len() == self.limit {
             self.offsets.end = offset + 1;
         } else if self.rows.len() > self.limit
@@ -74,7 +79,7 @@ pub(super) struct Merge {
     partitions: BTreeMap<i32, PartitionScan>,
     /// The partitions with rows, by the rank of their first row.
     ready: BTreeSet<(i128, i32)>,
-    /// The other partitions with unread offsets, by the rank of their edge.
+    /// The other partitions with unread offsets, by the rank of their `edge_timestamp`.
     due: BTreeSet<(i128, i32)>,
     held_bytes: usize,
 }
@@ -209,7 +214,7 @@ impl Merge {
         scan.rows.front().map(|row| row.timestamp).or(scan.edge_timestamp)
     }
 
-    /// Returns the number of offsets behind the [`place`](Self::place).
+    /// Returns the number of offsets that are left to scan from the [`place`](Self::place) on.
     pub(super) fn remaining(&self) -> i64 {
         let scans = self.place().zip(self.partitions.values());
         let lengths = scans.map(|((_, at), scan)| match self.direction {
@@ -240,7 +245,8 @@ impl Merge {
         self.partitions.insert(id, scan);
     }
 
-    /// The lowest rank comes first.
+    /// Orders timestamps in the direction of the scan, lowest rank first. A partition without a
+    /// timestamp was not read yet and could have the next row, so it ranks before all others.
     fn rank(&self, timestamp: Option<i64>) -> i128 {
         let sign = if self.direction == ReadDirection::Backward { -1 } else { 1 };
         timestamp.map_or(i128::MIN, |timestamp| sign * i128::from(timestamp))

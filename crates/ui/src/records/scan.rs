@@ -201,8 +201,12 @@ impl Scan {
             }
         };
 
-        // The other rows may be out of order. A list of large values leaves them to its next page.
-        if reason != "bytes" || self.totals.found == 0 || !self.selection.search.is_empty() {
+        // Also send the rows that are still held, although unread records might come before them.
+        // The exception is a list without a search that has used up its bytes on large values: it
+        // has some rows to show, and leaves the rest to its next page.
+        let leaves_rows_to_next_page =
+            reason == "bytes" && self.totals.found > 0 && self.selection.search.is_empty();
+        if !leaves_rows_to_next_page {
             self.send_rows(out, Merge::pop_any).await?;
         }
 
@@ -278,8 +282,8 @@ impl Scan {
                 self.merge.complete(records.partition, block, next_offset);
             }
 
-            // A poll is ready at once while records are buffered. Stop must not wait for all of
-            // them (behaviour ui_05).
+            // Yield, because a poll never waits while records are buffered. Otherwise the user
+            // could not cancel the scan until all of them were searched (behaviour ui_05).
             tokio::task::yield_now().await;
         }
         Ok(())

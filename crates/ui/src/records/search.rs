@@ -9,7 +9,7 @@ use super::decimal::Decimal;
 use super::fields::{Content, FieldPath};
 
 const MAX_TERMS: usize = 32;
-/// The limit for the program of one text, and for its cache (behaviour ui_06).
+/// The size limit of a term's compiled regex, and of that regex's DFA cache (behaviour ui_06).
 const MAX_FINDER_BYTES: usize = 512 << 10;
 /// The operators, each with the comparison results that it accepts. `:` has none, because it
 /// searches for a substring.
@@ -30,13 +30,25 @@ pub(super) struct Search(Vec<Term>);
 struct Term {
     is_negated: bool,
     subject: Subject,
+    /// The comparison results that the operator accepts. Empty for a substring search.
     orders: &'static [Ordering],
     text: String,
     ignores_case: bool,
+    /// Finds `text`.
     finder: Regex,
-    /// The term as it was typed. A record without the field can have it as text, such as the key
-    /// `user:42`.
-    typed: Regex,
+    /// Finds the whole term as text, for a record that lacks the field. That way, `user:42` also
+    /// finds a record whose key is `user:42`.
+    whole_term: Regex,
+}
+
+/// A term that is split at its operator.
+struct SplitTerm<'a> {
+    subject: Subject,
+    orders: &'static [Ordering],
+    /// The input after the operator, including any further terms.
+    operand: &'a str,
+    /// Whether the term looks like pasted JSON, where `,` and `}` also end it.
+    is_json_member: bool,
 }
 
 enum Subject {
@@ -91,48 +103,28 @@ impl Term {
             None => (false, input),
         };
 
-        let name_length = input
-            .find(|c: char| !c.is_alphanumeric() && !"_-.@$".contains(c))
-            .unwrap_or(input.len());
-        let (name, after_name) = input.split_at(name_length);
-        // 10:42 and https://example.com are words.
-        let is_name =
-            name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
+        let SplitTerm { subject, orders, operand, is_json_member } = split_at_operator(input);
+        let has_operator = operand.len() < input.len();
 
-        // Pasted JSON, such as `"status": "paid",`.
-        let member = input
-            .strip_prefix('"')
-            .and_then(|rest| rest.split_once("\":"))
-            .filter(|(name, _)| !name.contains(['"', '\\']));
-
-        let operator = OPERATORS.iter().find(|(sign, _)| is_name && after_name.starts_with(sign));
-        let (subject, orders, operand) = match (operator, member) {
-            (Some((sign, orders)), _) => (Subject::named(name), *orders, &after_name[sign.len()..]),
-            (None, Some((name, value))) if !value.starts_with(['{', '[']) => {
-                (Subject::Field(format!(".{name}")), &[Equal][..], value.trim_start())
-            }
-            (None, _) => (Subject::Anywhere, &[][..], input),
-        };
-
-        let is_separator = |c: char| c.is_whitespace() || (member.is_some() && ",}".contains(c));
+        let is_separator = |c: char| c.is_whitespace() || (is_json_member && ",}".contains(c));
         let (text, rest) = if operand.starts_with('"') {
             split_quoted(operand)?
         } else {
             let (text, rest) =
                 operand.split_at(operand.find(is_separator).unwrap_or(operand.len()));
             let term = &input[..input.len() - rest.len()];
-            check_unquoted(text, term, operand.len() < input.len())?;
+            check_unquoted(text, term, has_operator)?;
             (text.to_owned(), rest)
         };
 
         let finder = text_finder(&text, ignores_case)?;
-        let typed = match subject {
+        let whole_term = match subject {
             Subject::Field(_) => text_finder(&input[..input.len() - rest.len()], ignores_case)?,
             _ => finder.clone(),
         };
 
         Ok((
-            Self { is_negated, subject, orders, text, ignores_case, finder, typed },
+            Self { is_negated, subject, orders, text, ignores_case, finder, whole_term },
             rest.trim_start_matches(is_separator),
         ))
     }
@@ -150,35 +142,43 @@ impl Term {
                 has_name && accepts(header.value.as_deref())
             }),
             Subject::Field(path) => {
-                let mut is_found = None;
+                let mut has_field = false;
+                let mut is_match = false;
                 content.visit_fields(
                     FieldPath { text: path, ignores_case: self.ignores_case },
                     &mut |json| {
-                        *is_found.get_or_insert(false) |= self.accepts_json(json);
+                        has_field = true;
+                        is_match |= self.accepts_json(json);
                     },
                 );
-                is_found.unwrap_or_else(|| {
-                    is_anywhere(&self.typed, content) || (path == "value" && accepts(content.value))
-                })
+                if has_field {
+                    return is_match;
+                }
+
+                // If the record has no field called `value`, `value:abc` means the record's whole
+                // value.
+                is_anywhere(&self.whole_term, content)
+                    || (path == "value" && accepts(content.value))
             }
         }
     }
 
+    /// Compares the JSON text of a field with the term.
     fn accepts_json(&self, json: &str) -> bool {
+        let both_are_numbers = || Decimal::parse(json).and(Decimal::parse(&self.text)).is_some();
+
         match json.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
             Some(text) if text.contains('\\') => serde_json::from_str::<String>(json)
                 .is_ok_and(|text| self.accepts(text.as_bytes(), self.orders)),
             Some(text) => self.accepts(text.as_bytes(), self.orders),
-            // `id:7` does not find 17.
+            // For a number, `:` means equality, so that `id:7` does not find 17.
             None if self.orders.is_empty() && Decimal::parse(json).is_some() => {
                 self.accepts(json.as_bytes(), &[Equal])
             }
-            // null is not later than a date.
-            None if self.orders.iter().any(|order| order.is_ne())
-                && Decimal::parse(json).and(Decimal::parse(&self.text)).is_none() =>
-            {
-                false
-            }
+            // If the field is not a string, then `<`, `<=`, `>`, `>=` and `!=` apply only to
+            // numbers. Otherwise `null` would be compared as text, and would be later than any
+            // date.
+            None if self.orders.iter().any(|order| order.is_ne()) && !both_are_numbers() => false,
             None => self.accepts(json.as_bytes(), self.orders),
         }
     }
@@ -202,6 +202,44 @@ impl Term {
         };
         order.is_some_and(|order| orders.contains(&order))
     }
+}
+
+/// Splits the first term of `input`. It is a comparison such as `mag>=4.5`, pasted JSON such as
+/// `"status": "paid",`, or else a plain word.
+fn split_at_operator(input: &str) -> SplitTerm<'_> {
+    let member = input
+        .strip_prefix('"')
+        .and_then(|rest| rest.split_once("\":"))
+        .filter(|(name, _)| !name.contains(['"', '\\']));
+    let is_json_member = member.is_some();
+
+    let name_length =
+        input.find(|c: char| !c.is_alphanumeric() && !"_-.@$".contains(c)).unwrap_or(input.len());
+    let (name, after_name) = input.split_at(name_length);
+
+    // `10:42` and `https://example.com` are plain words, despite their colons.
+    let is_name = name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
+    if is_name
+        && let Some(&(sign, orders)) =
+            OPERATORS.iter().find(|(sign, _)| after_name.starts_with(sign))
+    {
+        let operand = &after_name[sign.len()..];
+        return SplitTerm { subject: Subject::named(name), orders, operand, is_json_member };
+    }
+
+    if let Some((name, value)) = member
+        && !value.starts_with(['{', '['])
+    {
+        let subject = Subject::Field(format!(".{name}"));
+        return SplitTerm {
+            subject,
+            orders: &[Equal],
+            operand: value.trim_start(),
+            is_json_member,
+        };
+    }
+
+    SplitTerm { subject: Subject::Anywhere, orders: &[], operand: input, is_json_member }
 }
 
 /// Returns the value of the JSON string at the start of `operand`, and the text after it.
@@ -232,8 +270,8 @@ fn check_unquoted(text: &str, term: &str, is_after_operator: bool) -> Result<(),
     Ok(())
 }
 
-/// Returns advice if a text without quotes has a meaning in other searches. Here it would silently
-/// find nothing.
+/// Returns advice if an unquoted text looks like the syntax of other search tools, such as `OR` or
+/// a wildcard. This search would take it literally, and silently find nothing.
 fn foreign_syntax(text: &str, is_after_operator: bool) -> Option<&'static str> {
     let is_regex =
         text.len() > 2 && text.starts_with('/') && (text.ends_with('/') || text.ends_with("/i"));
@@ -260,30 +298,41 @@ fn foreign_syntax(text: &str, is_after_operator: bool) -> Option<&'static str> {
 /// Finds `text`, even if it is written with JSON's escapes. By default, Python writes `é` as
 /// `\u00e9`, and .NET as `\u00E9`.
 fn text_finder(text: &str, ignores_case: bool) -> Result<Regex, String> {
-    let escaped = |letter: char| -> String {
-        letter
-            .encode_utf16(&mut [0; 2])
-            .iter()
-            .flat_map(|unit| [r"\\u".to_owned(), format!("(?i:{unit:04x})")])
-            .collect()
-    };
+    let pattern: String = text.chars().map(|letter| letter_pattern(letter, ignores_case)).collect();
 
-    let pattern = text.chars().map(|letter| {
-        let plain = regex::escape(letter.encode_utf8(&mut [0; 4]));
-        if letter.is_ascii() {
-            return plain;
-        }
-        let other_cases = letter.to_lowercase().chain(letter.to_uppercase());
-        let letters = other_cases.filter(|other| ignores_case && *other != letter).chain([letter]);
-        format!("(?:{plain}|{})", letters.map(escaped).collect::<Vec<_>>().join("|"))
-    });
-
-    let mut builder = RegexBuilder::new(&pattern.collect::<String>());
+    let mut builder = RegexBuilder::new(&pattern);
     builder
         .case_insensitive(ignores_case)
         .size_limit(MAX_FINDER_BYTES)
         .dfa_size_limit(MAX_FINDER_BYTES);
     builder.build().map_err(|_| "a term is too long: search for a part of it".to_owned())
+}
+
+/// Returns the regex for one letter. For `é`, that is `(?:é|\\u(?i:00e9))`.
+fn letter_pattern(letter: char, ignores_case: bool) -> String {
+    let plain = regex::escape(letter.encode_utf8(&mut [0; 4]));
+    if letter.is_ascii() {
+        return plain;
+    }
+
+    // The regex can ignore the case of a plain letter, but it does not know that `\u00c9` is the
+    // upper case of `\u00e9`. So list the escapes of the other cases too.
+    let mut alternatives = vec![plain];
+    if ignores_case {
+        let cases = letter.to_lowercase().chain(letter.to_uppercase());
+        alternatives.extend(cases.filter(|other| *other != letter).map(escape_pattern));
+    }
+    alternatives.push(escape_pattern(letter));
+    format!("(?:{})", alternatives.join("|"))
+}
+
+/// Returns the regex for a letter's JSON escape, which has one `\uXXXX` for each UTF-16 unit.
+fn escape_pattern(letter: char) -> String {
+    letter
+        .encode_utf16(&mut [0; 2])
+        .iter()
+        .flat_map(|unit| [r"\\u".to_owned(), format!("(?i:{unit:04x})")])
+        .collect()
 }
 
 fn lower_case(text: &str) -> impl Iterator<Item = char> {
@@ -367,13 +416,35 @@ mod tests {
     #[test]
     fn terms_select_records() {
         let value = r#"{"mag":4.50,"place":"Mill Creek","a":[1,{"b":17},{"b":null}],"d":1,"d":2,"x.y":"\u00e9","key":"10:42"}"#;
-        let found = r#"|us mag>=4.5 -test|place:"Mill Creek" key=us7|mag:4.5|a.b=17|d=1 d=2|x.y:é|.key:10|10:42|place<N|-no:1"#;
-        for search in found.split('|') {
+        let found = [
+            "",
+            "us mag>=4.5 -test",
+            r#"place:"Mill Creek" key=us7"#,
+            "mag:4.5",
+            "a.b=17",
+            "d=1 d=2",
+            "x.y:é",
+            ".key:10",
+            "10:42",
+            "place<N",
+            "-no:1",
+        ];
+        for search in found {
             assert!(matches(search, value), "{search}");
         }
-        for search in "mag>4.5|us -Mill|key:Mill|a.b:7|a.b>17|place=Mill|place>1|header.a:us|ma:4.5"
-            .split('|')
-        {
+
+        let not_found = [
+            "mag>4.5",
+            "us -Mill",
+            "key:Mill",
+            "a.b:7",
+            "a.b>17",
+            "place=Mill",
+            "place>1",
+            "header.a:us",
+            "ma:4.5",
+        ];
+        for search in not_found {
             assert!(!matches(search, value), "{search}");
         }
     }

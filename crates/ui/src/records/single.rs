@@ -68,7 +68,8 @@ pub(crate) async fn value(
         .into_response())
 }
 
-/// Holds the permit as long as the bytes, so that clients which do not read cannot fill the memory.
+/// Streams `body`, and holds the reader's permit for as long as the body is in memory. Otherwise
+/// clients that do not read their responses could fill the memory.
 fn send_in_parts(
     content_type: &'static str,
     body: Bytes,
@@ -78,8 +79,8 @@ fn send_in_parts(
     let response = stream(content_type, move |out| async move {
         let _permit = permit;
         for part in body.chunks(PART_BYTES) {
-            // Copy each part. A slice would keep the whole body in memory. After a timeout, the
-            // client sees from the length that bytes are missing.
+            // Copy each part, because a slice would keep the whole body in memory. If sending times
+            // out, just stop: the client sees from content-length that bytes are missing.
             if out.send(Bytes::copy_from_slice(part)).await.is_err() {
                 break;
             }

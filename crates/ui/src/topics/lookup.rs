@@ -23,7 +23,7 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
     })
 }
 
-/// Asks for one topic, because a poll asks for all of them.
+/// Asks for the metadata of this one topic, which is much cheaper than a poll of all topics.
 async fn may_exist(app: &App, name: &str) -> bool {
     let request = app.admin.describe_topics([name.to_owned()]).timeout(POLL_TIMEOUT);
     match request.await {

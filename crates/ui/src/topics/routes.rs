@@ -72,6 +72,8 @@ pub(crate) async fn list(
 
     let usage = app.usage.latest();
     match params.sort {
+        // The snapshot is already sorted by problems. A filter only moves an exact match to the
+        // front.
         TopicOrder::Problems if filter.is_empty() => {}
         TopicOrder::Problems => topics.sort_by_key(|topic| *topic.info.name != *params.filter),
         TopicOrder::Name => topics.sort_by_key(|&topic| &topic.info.name),
@@ -134,6 +136,7 @@ pub(crate) async fn partitions(
     let all = topic.partitions.iter().collect();
     let mut list = partition_rows(&app, all, &paging).await;
 
+    // One digit for each partition, including those that are not on this page.
     list["severities"] = topic
         .partitions
         .iter()
@@ -190,6 +193,7 @@ pub(crate) struct TopicCreation {
 }
 
 pub(crate) async fn create(State(app): AppState, Json(new): Json<TopicCreation>) -> ApiResult {
+    // −1 stands for the broker's default.
     let topic = NewTopic::new(&new.name)
         .partitions(new.partitions.unwrap_or(-1))
         .replication_factor(new.replicas.unwrap_or(-1));
