@@ -60,10 +60,10 @@ impl LazyRuntime {
     }
 }
 
-/// Delays the exit of the process while it exists, for at most [`CLOSE_TIMEOUT`].
+/// While a value of this type exists, the exit of the process waits, for at most [`CLOSE_TIMEOUT`].
 ///
-/// An async `main` drops its consumer just before the exit. The drop does not wait, so the last
-/// commit would be lost.
+/// An async `main` drops its consumer just before the exit. In tokio, that drop waits only briefly
+/// for the close, so without this delay the last commit would be lost.
 pub(crate) struct ExitDelay(());
 
 static EXIT_DELAYS: AtomicUsize = AtomicUsize::new(0);

@@ -234,6 +234,7 @@ impl<C: ClientContext> MockCluster<'_, C> {
     pub fn request_errors(&self, api: RDKafkaApiKey, errors: &[RDKafkaRespErr]) {
         let guards = errors.iter().filter_map(|error| {
             let action = match error {
+                // A delay of zero lets this request through, and uses up its place in the list.
                 RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR => {
                     InterceptAction::delay(Duration::ZERO)
                 }

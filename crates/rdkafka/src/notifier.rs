@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// How many of the last waiters are compared with a new one.
+/// How many of the most recent wakers are searched for a duplicate of a new one.
 const DUPLICATE_SEARCH: usize = 64;
 
-/// How long more than [`DUPLICATE_SEARCH`] waiters are kept without a notification.
+/// How long the list may have [`DUPLICATE_SEARCH`] or more wakers before all of them are woken.
 const CROWDED_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A cancelled wait leaves its waker here, and a waker keeps the memory of its task. So a long list
-/// is woken from time to time, and only the tasks that still wait come back (behaviour rdkafka_33).
+/// A cancelled wait leaves its waker here, and that waker keeps the memory of its task allocated.
+/// So if the list stays long, all wakers are removed and woken. Only the tasks that still wait
+/// register again (behaviour rdkafka_33).
 #[derive(Default)]
 struct Waiters {
     wakers: Vec<Waker>,
@@ -43,7 +44,8 @@ impl Waiters {
     }
 }
 
-/// Wakes all waiters. It is also a waker, because the core stores only one for each source.
+/// Wakes all waiters. A notifier can itself be used as a waker. That is needed because Milena's
+/// core stores only one waker for each source, while several threads may wait for that source.
 #[derive(Default)]
 pub(crate) struct Notifier {
     is_notified: AtomicBool,
@@ -158,6 +160,7 @@ pub(crate) fn block_on<F: Future>(deadline: Option<Instant>, future: F) -> Optio
 
         match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
             Some(left) if left.is_zero() => return None,
+            // Woken during the poll, so poll again without parking.
             _ if thread.wakes.load(Ordering::SeqCst) != wakes => {}
             Some(left) => thread::park_timeout(left),
             None => thread::park(),

@@ -171,6 +171,8 @@ impl AsyncRuntime for NaiveRuntime {
     }
 
     fn delay_for(duration: Duration) -> Self::Delay {
+        // The thread waits until the time is up, or until the future is dropped. It then drops
+        // `running`, which completes the future.
         let (mut running, ended) = oneshot::channel::<()>();
         thread::spawn(move || {
             block_on(Timeout::After(duration).deadline(), running.cancellation())

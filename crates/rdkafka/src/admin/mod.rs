@@ -106,19 +106,26 @@ struct AdminTask {
 }
 
 impl AdminTask {
-    /// Sends a request. An item without a broker's response fails the whole call.
+    /// Sends a request, and returns the result of each item, such as a topic. A broker's error code
+    /// fails only its item. An error without such a code, like a timeout, fails the whole call.
     async fn items<K, T, O>(
         &self,
         request: AdminRequest<PerItem<K, T>, O>,
     ) -> milena::Result<Vec<(K, Result<T, RDKafkaErrorCode>)>> {
         let results = request.timeout(self.timeout).await?;
-        let items = results.into_iter().map(|(key, result)| match result {
-            Err(error) if error.code().is_none() => Err(error),
-            result => Ok((key, result.map_err(|error| self.events.explain(error)))),
-        });
-        items.collect()
+
+        let mut items = Vec::new();
+        for (key, result) in results {
+            match result {
+                Ok(value) => items.push((key, Ok(value))),
+                Err(error) if error.code().is_none() => return Err(error),
+                Err(error) => items.push((key, Err(self.events.report_and_get_code(error)))),
+            }
+        }
+        Ok(items)
     }
 
+    /// Like [`items`](Self::items), for requests whose result is only the name of a topic or group.
     async fn names<T, O>(
         &self,
         request: AdminRequest<PerItem<String, T>, O>,
@@ -161,7 +168,7 @@ impl AdminTask {
 
         let code = RDKafkaRespErr::of(refusal.error_code.0).into();
         let error = RDKafkaError::new(code, refusal.error_message.unwrap_or_default());
-        Ok(Err((specifier, self.events.explain(error))))
+        Ok(Err((specifier, self.events.report_and_get_code(error))))
     }
 }
 
@@ -290,7 +297,10 @@ impl<C: ClientContext> AdminClient<C> {
         })
     }
 
-    /// Starts a call in the background. Its future runs the callbacks.
+    /// Starts a call on the background runtime, and returns a future for its result.
+    ///
+    /// An admin client has no `poll`, so this future also runs the callbacks of the context: the
+    /// refresh of OAuth tokens while it waits, and the queued callbacks when the call has ended.
     fn run<A: Send + 'static, T: Send + 'static>(
         &self,
         argument: KafkaResult<A>,
@@ -326,7 +336,9 @@ impl<C: ClientContext> AdminClient<C> {
             client.handle_events(Default::default).for_each(drop);
 
             let result = result.map_err(|_| KafkaError::Canceled)?;
-            result.map_err(|error| match client.explain(error.into()) {
+            // rdkafka programs expect a timeout from an admin call that reaches no broker, because
+            // librdkafka waits for a connection until the call times out.
+            result.map_err(|error| match client.log_and_get_code(error.into()) {
                 RDKafkaErrorCode::BrokerTransportFailure => {
                     KafkaError::AdminOp(RDKafkaErrorCode::OperationTimedOut)
                 }

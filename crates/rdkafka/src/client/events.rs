@@ -13,7 +13,7 @@ use crate::TopicPartitionList;
 use crate::error::{KafkaResult, RDKafkaError, RDKafkaErrorCode};
 use crate::notifier::Notifier;
 
-/// The limit for a program that does not poll. The oldest event is dropped first.
+/// The most events that are queued for a program that does not poll. The oldest is dropped first.
 const EVENTS_MAX: usize = 10_000;
 
 pub(crate) enum ClientEvent {
@@ -70,8 +70,10 @@ impl EventQueue {
         }
     }
 
-    /// Logs the reason of an error at the next poll. Returns its code.
-    pub(crate) fn explain(&self, error: impl Into<RDKafkaError>) -> RDKafkaErrorCode {
+    /// Queues the reason of an error for the log, and returns its code. Most of rdkafka's errors
+    /// carry only a code, so the reason would otherwise be lost. A fatal error is stored and
+    /// reported as such instead.
+    pub(crate) fn report_and_get_code(&self, error: impl Into<RDKafkaError>) -> RDKafkaErrorCode {
         let error = error.into();
         if error.is_fatal() {
             self.set_fatal(error.code(), error.string());

@@ -99,12 +99,14 @@ impl<C: ClientContext> Client<C> {
         found.map_err(KafkaError::GroupListFetch)
     }
 
+    /// Runs a lookup with the admin client, and blocks until it ends or times out. The reason of a
+    /// failure is logged, together with the current connection failures.
     fn look_up<T>(
         &self,
         timeout: Timeout,
         call: impl AsyncFnOnce(&Admin, Duration) -> Result<T, RDKafkaError>,
     ) -> Result<T, RDKafkaErrorCode> {
-        let admin = self.native.admin().map_err(|error| self.explain(error.into()))?;
+        let admin = self.native.admin().map_err(|error| self.log_and_get_code(error.into()))?;
 
         let result = self.wait(timeout.deadline(), call(&admin, timeout.duration()));
         let result = result.unwrap_or_else(|| {
@@ -121,7 +123,7 @@ impl<C: ClientContext> Client<C> {
 
         result.map_err(|error| {
             let reason = with_failures(&error.string(), &admin.metadata().view());
-            self.explain(RDKafkaError::new(error.code(), reason))
+            self.log_and_get_code(RDKafkaError::new(error.code(), reason))
         })
     }
 }
@@ -150,7 +152,7 @@ pub(crate) fn lacks_partition(response: &MetadataResponse, partition: &TopicPart
     })
 }
 
-/// Adds why each broker cannot be reached.
+/// Appends to `text` why each broker cannot be reached, unless `text` already contains that reason.
 pub(crate) fn with_failures(text: &str, view: &MetadataView) -> String {
     let failures = view.connection_failures.values().filter(|failure| !text.contains(&***failure));
     failures.fold(text.to_owned(), |text, failure| format!("{text}; {failure}"))

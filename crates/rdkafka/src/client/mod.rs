@@ -256,7 +256,7 @@ impl<C: ClientContext> Client<C> {
 
     /// Returns the error that has made the client unusable, with its reason.
     pub fn fatal_error(&self) -> Option<(RDKafkaErrorCode, String)> {
-        // In the child of a fork, this call sets the fatal error.
+        // Called for its side effect: in the child of a fork, it sets the fatal error.
         self.is_forked();
         self.native.events.fatal.get().cloned()
     }
@@ -301,7 +301,7 @@ impl<C: ClientContext> Client<C> {
     }
 
     /// Logs the reason of an error. Returns its code.
-    pub(crate) fn explain(&self, error: RDKafkaError) -> RDKafkaErrorCode {
+    pub(crate) fn log_and_get_code(&self, error: RDKafkaError) -> RDKafkaErrorCode {
         self.log(RDKafkaLogLevel::Warning, "FAIL", &error.string());
         error.code()
     }
@@ -311,7 +311,8 @@ impl<C: ClientContext> Client<C> {
         block_on(deadline, self.native.tokens.respond_during(&*self.context, call))
     }
 
-    /// Gets tokens also while the program does not poll.
+    /// Starts a task that requests OAuth tokens from the context, even while the program does not
+    /// poll.
     pub(crate) fn refresh_tokens_in_background(&self)
     where
         C: 'static,
@@ -322,11 +323,11 @@ impl<C: ClientContext> Client<C> {
         }
     }
 
-    /// Runs the callbacks of the queued events, one for each item. Returns the events, because a
-    /// consumer does more with some.
+    /// Returns an iterator over the queued events. Each step runs the context's callback for one
+    /// event and then yields the event, because a consumer has further work for some of them.
     ///
-    /// Events that arrive meanwhile wait for the next call. Otherwise a slow callback for
-    /// statistics would never let it end.
+    /// Events that arrive meanwhile wait for the next call. Otherwise the iteration would never end
+    /// if the callback for statistics took longer than statistics.interval.ms.
     pub(crate) fn handle_events(
         &self,
         statistics: impl Fn() -> Statistics,

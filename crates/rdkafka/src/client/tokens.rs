@@ -37,7 +37,8 @@ impl TokenRequests {
         ContextTokens { requests: self, polls }
     }
 
-    /// Calls the context if a request waits. Blocks while it runs.
+    /// If any requests are waiting, gets one token from the context and sends it to all of them.
+    /// Blocks while the context's callback runs.
     pub(super) fn respond(&self, context: &impl ClientContext) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         if waiting.is_empty() {
@@ -66,7 +67,7 @@ impl TokenRequests {
     ) -> F::Output {
         let mut call = pin!(call);
         poll_fn(|cx| {
-            if has_tokens(context) {
+            if provides_tokens(context) {
                 self.notifier.register(cx);
                 self.respond(context);
             }
@@ -114,6 +115,6 @@ impl TokenProvider for ContextTokens {
     }
 }
 
-fn has_tokens<C: ClientContext>(_: &C) -> bool {
+fn provides_tokens<C: ClientContext>(_: &C) -> bool {
     C::ENABLE_REFRESH_OAUTH_TOKEN
 }

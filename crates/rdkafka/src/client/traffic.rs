@@ -132,7 +132,7 @@ impl TrafficTotals {
         }
     }
 
-    /// Returns the counters of a broker, and starts its next windows.
+    /// Returns the counters and histograms of a broker, and resets the histograms.
     pub(super) fn take_broker(&mut self, node: NodeId) -> Broker {
         let broker = self.brokers.entry(node).or_default();
         let [stateage, txidle, rxidle] = [broker.changed_at, broker.sent_at, broker.received_at]
@@ -155,7 +155,7 @@ impl TrafficTotals {
         }
     }
 
-    /// Returns the windows of a topic, and starts the next ones.
+    /// Returns the histograms of a topic's batches, and resets them.
     pub(super) fn take_topic(&mut self, topic: &str) -> Topic {
         let mut windows = self.batches.remove(topic).unwrap_or_default();
         Topic {

@@ -87,6 +87,7 @@ impl NativeClientConfig {
         let location = self.given(&format!("{prefix}.location"));
         match (text, location) {
             (Some(text), _) => Ok(Some(text.to_owned())),
+            // In librdkafka, `probe` is not a path: it selects the system's certificates.
             (None, None | Some("probe")) => Ok(None),
             (None, Some(path)) => read_pem(path.as_ref()).map(Some).map_err(|error| {
                 KafkaError::creation(format!("{prefix}.location failed: {path}: {error}"))
@@ -115,7 +116,8 @@ impl NativeClientConfig {
                 "OAUTHBEARER needs sasl.oauthbearer.method=oidc, or a context with \
                  ENABLE_REFRESH_OAUTH_TOKEN",
             )),
-            // The client says whether the mechanism is unknown, or which of these is missing.
+            // The mechanism is unknown, or the user or the password is missing. Pass the properties
+            // on, so that Milena's client reports which of these is the case.
             _ => Ok(["sasl.username", "sasl.password"]
                 .iter()
                 .fold(cluster, |cluster, key| cluster.set(key, self.text(key)))),

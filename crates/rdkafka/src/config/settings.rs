@@ -79,10 +79,13 @@ impl NativeClientConfig {
                 let level = if codec == "gzip" { level.min(9) } else { level };
                 config.set(&format!("compression.{codec}.level"), &level.to_string())?;
             }
-            // Each call has its own timeout. And unlike in Kafka, a record may time out before its
-            // request.
+
+            // Each call of rdkafka has its own timeout, so max.block.ms must not limit it.
             config.max_block = UNLIMITED;
 
+            // Kafka requires delivery.timeout.ms to cover request.timeout.ms, but librdkafka lets a
+            // record time out before its request. So validate without a delivery timeout, and set
+            // the real one afterwards.
             config.delivery_timeout = UNLIMITED;
             config.validate()?;
             self.set_delivery_timeout(config)
@@ -113,8 +116,9 @@ impl NativeClientConfig {
             _ => OffsetReset::Latest,
         };
 
-        // Without a group.id, all calls that need the group are refused. So no broker sees this
-        // name.
+        // The builder needs a group, but group.id is optional in librdkafka. If the program has set
+        // one, it replaces the placeholder below. If not, all calls that need the group are
+        // refused, so no broker sees the placeholder.
         let builder = Consumer::builder(cluster)
             .group("none")
             .auto_offset_reset(reset)
@@ -126,6 +130,8 @@ impl NativeClientConfig {
             self.settings("consumer").chain(self.settings("classic").filter(|_| is_classic));
         let mut builder = settings.fold(builder, |builder, (key, value)| builder.set(key, value));
 
+        // A heartbeat interval that is not below the session timeout would let the session expire.
+        // Use a third of the timeout instead, as Kafka recommends.
         let session = self.number("session.timeout.ms");
         if is_classic && self.number("heartbeat.interval.ms") >= session {
             builder = builder.set("heartbeat.interval.ms", &session.div_ceil(3).to_string());

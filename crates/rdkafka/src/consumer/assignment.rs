@@ -15,9 +15,11 @@ use crate::error::RDKafkaErrorCode;
 use crate::topic_partition_list::NO_OFFSET;
 use crate::{Offset, Statistics};
 
-/// With librdkafka, the program applies each rebalance itself. So its assignment lags behind that
-/// of Milena's consumer, or is only a part of it. The lock around this makes a change atomic for
-/// polls and commits. In the lock order, it comes after the lock of a queue's decoder.
+/// With librdkafka, the program applies each rebalance itself. So the program's assignment lags
+/// behind that of Milena's consumer, or is only a part of it.
+///
+/// The lock around this struct makes a change atomic for polls and commits. A thread that also
+/// needs the lock of a queue's decoder must take the decoder's lock first.
 pub(super) struct Assignment {
     core: ConsumerHandle,
     pub(super) partitions: BTreeMap<TopicPartition, AssignedPartition>,
@@ -100,7 +102,8 @@ impl Assignment {
         }
     }
 
-    /// Pauses or resumes a partition in Milena's consumer. Returns false if that does not have it.
+    /// Pauses or resumes a partition in Milena's consumer. Returns false if the partition is not
+    /// assigned there.
     fn apply_pause(&self, name: &TopicPartition) -> bool {
         if self.paused.contains(name) { self.core.pause(name) } else { self.core.resume(name) }
     }

@@ -45,12 +45,13 @@ pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     /// None when the close has begun.
     consumer: Mutex<Option<GroupConsumer>>,
     closing: OnceLock<JoinHandle<()>>,
-    /// Held by the poll that runs callbacks. No thread waits for it.
+    /// Held by the poll that runs callbacks. Other polls only try this lock, and never wait for it.
     callbacks: Mutex<()>,
     pub(super) is_assignment_lost: AtomicBool,
-    /// Whether the last callback has given an eager member no partitions. librdkafka revokes even
-    /// such an assignment, so programs can rely on the two callbacks alternating. Milena's consumer
-    /// instead has an empty revocation before each join.
+    /// Whether the last callback has assigned an empty list to a member with the eager protocol.
+    /// librdkafka revokes even an empty assignment, so programs can rely on assignments and
+    /// revocations alternating. Milena's consumer has an empty revocation before each join, and the
+    /// program sees it only if this flag is set.
     owes_empty_revocation: AtomicBool,
     /// Whether a rebalance callback has begun. Before its first join, a member of librdkafka does
     /// not know the protocol of its group.
@@ -150,8 +151,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         let Some(consumer) = self.consumer.lock().take() else { return Ok(()) };
 
         let mut assignment = self.core.assignment();
-        // Other threads may still read their queues, and a commit in the hook would lack those
-        // records.
+        // Pause first. Other threads may still be reading their partition queues, and a commit in
+        // the rebalance callback would not include the records that they get afterwards.
         for name in assignment.partitions() {
             self.core.group().consumer().pause(name);
         }
@@ -174,18 +175,19 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     /// Starts the task that waits for the commits, and then leaves the group.
     fn close_in_background(&self, consumer: GroupConsumer) {
-        let has_duties = self.core.group().is_member() || self.core.pending_commits() > 0;
+        let must_delay_exit = self.core.group().is_member() || self.core.pending_commits() > 0;
         let core = Arc::clone(&self.core);
-        let exit_delay = has_duties.then(ExitDelay::new);
+        let exit_delay = must_delay_exit.then(ExitDelay::new);
         let close_at = Instant::now() + CLOSE_TIMEOUT;
 
         _ = self.closing.set(self.core.runtime.spawn(async move {
-            // The rest of the time is for leaving the group. The commits continue meanwhile.
+            // Wait for the commits for only half of the time, to keep the other half for leaving
+            // the group. Unfinished commits continue meanwhile.
             _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.wait_for_commits()).await;
 
             let time_left = close_at.saturating_duration_since(Instant::now());
             if let Err(error) = consumer.close(time_left).await {
-                core.events.explain(error);
+                core.events.report_and_get_code(error);
             }
             drop(exit_delay);
         }));
@@ -200,6 +202,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         self.consumer.lock().is_none()
     }
 
+    /// Returns the notifier that wakes the program's polls of the main queue.
     pub(super) fn polls(&self) -> &Notifier {
         &self.core.events.notifier
     }
@@ -238,7 +241,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             Ok(record) => Ok(BorrowedMessage::new(record, None)),
             Err(ReadStop::End(partition)) => Err(KafkaError::PartitionEOF(partition)),
             Err(ReadStop::Failed(error)) => {
-                Err(KafkaError::MessageConsumption(self.client.explain(error.into())))
+                Err(KafkaError::MessageConsumption(self.client.log_and_get_code(error.into())))
             }
         })
     }
@@ -254,9 +257,11 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         self.context().error(KafkaError::Global(RDKafkaErrorCode::PollExceeded), reason);
     }
 
-    /// Runs the callbacks that are due, unless another poll does. Breaks at an error for the
-    /// program, and after a rebalance callback: as in rdkafka, a program that polls without waiting
-    /// can react to a rebalance before it gets the next record.
+    /// Runs the callbacks that are due, unless another poll is already running them.
+    ///
+    /// `Break` means that the poll must return without a record: with an error for the program, or
+    /// with None after a rebalance callback. As in rdkafka, a program that polls without waiting
+    /// can then react to the rebalance before it gets the next record.
     #[cold]
     fn run_callbacks(&self) -> ControlFlow<Option<KafkaError>> {
         let Some(running) = self.callbacks.try_lock() else { return ControlFlow::Continue(()) };
@@ -264,7 +269,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
         let result = match self.handle_client_events().and_then(|()| self.handle_group_event()) {
             Ok(false) => ControlFlow::Continue(()),
-            ended => ControlFlow::Break(ended.err()),
+            Ok(true) => ControlFlow::Break(None),
+            Err(error) => ControlFlow::Break(Some(error)),
         };
         drop(running);
 
@@ -294,7 +300,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         Ok(())
     }
 
-    /// Returns whether the event was a rebalance.
+    /// Handles the next event of the group, if there is one. Returns whether it was a rebalance.
     fn handle_group_event(&self) -> KafkaResult<bool> {
         if self.is_closing() {
             return Ok(false);
@@ -304,7 +310,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             let reason = "the consumer has left its group, because the program has not polled for \
                 max.poll.interval.ms";
             let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
-            return Err(KafkaError::MessageConsumption(self.client.explain(error)));
+            return Err(KafkaError::MessageConsumption(self.client.log_and_get_code(error)));
         }
 
         if !self.complete_revocation() {
@@ -318,9 +324,11 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             }
             Some(GroupEvent::Failed(error)) => {
                 if !error.is_fatal() {
-                    return Err(KafkaError::MessageConsumption(self.client.explain(error.into())));
+                    return Err(KafkaError::MessageConsumption(
+                        self.client.log_and_get_code(error.into()),
+                    ));
                 }
-                self.core.events.explain(error);
+                self.core.events.report_and_get_code(error);
                 Ok(false)
             }
             _ => {
@@ -367,11 +375,13 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             }
         };
         let is_assignment = matches!(event, RebalanceEvent::Assigned(_));
+        // rdkafka's rebalance callbacks cannot report a failure.
+        let has_succeeded = true;
 
         // The program sees an empty revocation only after an empty assignment.
         let is_empty_revocation = !is_assignment && partitions.is_empty();
         if is_empty_revocation && !self.owes_empty_revocation.load(Ordering::Relaxed) {
-            self.core.group().complete_rebalance_event(event, true);
+            self.core.group().complete_rebalance_event(event, has_succeeded);
             return;
         }
 
@@ -392,15 +402,15 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         self.context().rebalance(self, code, &mut TopicPartitionList::of(offsets));
 
         if is_assignment {
-            self.core.group().complete_rebalance_event(event, true);
+            self.core.group().complete_rebalance_event(event, has_succeeded);
         } else {
             *self.open_revocation.lock() = Some(event.clone());
             self.complete_revocation();
         }
     }
 
-    /// Completes the open revocation, if there is one. Returns false if the last callback still
-    /// waits for the program's change.
+    /// Completes the open revocation, if there is one. Returns false, and does nothing, if the
+    /// program has not yet changed its assignment in response to the last rebalance callback.
     fn complete_revocation(&self) -> bool {
         if self.core.awaits_assignment_change.load(Ordering::Acquire) {
             return false;
@@ -414,7 +424,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             self.is_assignment_lost.store(false, Ordering::Relaxed);
             let is_revoked = |name: &TopicPartition| partitions.binary_search(name).is_ok();
             _ = self.core.change_assignment(is_revoked, &TopicPartitionList::new());
-            self.core.group().complete_rebalance_event(event, true);
+
+            let has_succeeded = true;
+            self.core.group().complete_rebalance_event(event, has_succeeded);
         }
 
         true
@@ -437,6 +449,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
                 && (self.core.group().is_member()
                     || self.owes_empty_revocation.load(Ordering::Relaxed))
         };
+
+        // A call that responds to a rebalance callback must not wait, because the group in turn
+        // waits for that call.
         let is_for_callback = self.callbacks.is_locked()
             || (self.core.awaits_assignment_change.load(Ordering::Acquire)
                 && self.open_revocation.lock().is_none());
@@ -455,7 +470,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         self.core.change_assignment(|_| replaces, added)
     }
 
-    /// Returns the partitions that have failed, which only a synchronous commit knows.
+    /// Commits the offsets that `offsets` selects. Returns the partitions whose commit has failed.
+    /// An asynchronous commit does not wait for its result, so it returns none.
     pub(super) fn commit_with(
         &self,
         mode: CommitMode,
@@ -501,7 +517,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             Some(Err(error)) => error.into(),
             None => RDKafkaError::timed_out("offsets"),
         };
-        Err(KafkaError::MetadataFetch(self.client.explain(error)))
+        Err(KafkaError::MetadataFetch(self.client.log_and_get_code(error)))
     }
 }
 

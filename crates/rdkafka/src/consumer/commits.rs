@@ -21,7 +21,7 @@ use crate::{Offset, TopicPartitionList};
 /// While this many commits are pending, asynchronous ones are deferred and merged.
 const COMMITS_MAX: usize = 1_000;
 
-/// The result of a commit. None if there was nothing to commit.
+/// The task that returns the result of a commit. None if there was nothing to commit.
 type StartedCommit = Option<JoinHandle<FailedPartitions>>;
 
 /// The partitions of a commit whose offsets were not committed, with their errors.
@@ -35,6 +35,7 @@ impl FailedPartitions {
     /// and may have learned to ignore it. So that error must not hide another one, which concerns a
     /// partition that the member still owns.
     pub(super) fn result(&self) -> KafkaResult<()> {
+        // `false` sorts first, so any other code is preferred to `AssignmentLost`.
         let worst = self.0.values().min_by_key(|code| **code == RDKafkaErrorCode::AssignmentLost);
         match worst {
             Some(code) => Err(KafkaError::ConsumerCommit(*code)),
@@ -104,8 +105,8 @@ impl ConsumerCore {
         Ok(stored)
     }
 
-    /// Fails with enable.auto.offset.store, or if no partition is assigned. The list gets the
-    /// result of each one.
+    /// Stores the offsets of a list, and writes the result of each partition into the list. Fails
+    /// if enable.auto.offset.store is on, or if none of the offsets can be stored.
     pub(super) fn store_list(&self, list: &TopicPartitionList) -> KafkaResult<()> {
         if self.stores_automatically {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument));
@@ -142,16 +143,18 @@ impl ConsumerCore {
         self.commit(assignment, changed);
     }
 
-    /// Like [`commit`](Self::commit), for a caller that does not wait. Above [`COMMITS_MAX`], it
-    /// only keeps the last offsets.
+    /// Like [`commit`](Self::commit), for a caller that does not wait. While [`COMMITS_MAX`]
+    /// commits are pending, the commit is deferred and merged with other deferred ones, so that
+    /// only the last offset of each partition is sent.
     ///
-    /// Refusing the commit instead could lose the program's last one.
+    /// Refusing the commit instead could lose the program's final commit.
     pub(super) fn commit_async(
         self: &Arc<Self>,
         assignment: &mut Assignment,
         offsets: RecordOffsets,
     ) {
-        // An offset that is going to be refused must not replace a valid one.
+        // Offsets of records from an earlier assignment will be refused. Do not defer them, because
+        // the merge could replace a valid offset with such an offset.
         let must_defer = self.pending_commits() >= COMMITS_MAX
             && offsets.iter().all(|(name, (_, origin))| self.group().is_current(name, *origin));
         if must_defer {
@@ -220,7 +223,7 @@ impl ConsumerCore {
         let errors = match result {
             Ok(errors) => errors,
             Err(error) => {
-                let code = self.events.explain(error);
+                let code = self.events.report_and_get_code(error);
                 return FailedPartitions(sent.keys().map(|name| (name.clone(), code)).collect());
             }
         };
@@ -230,7 +233,7 @@ impl ConsumerCore {
         for (name, error) in errors {
             let code = code_of(&error);
             if !explained.contains(&code) {
-                explained.push(self.events.explain(error));
+                explained.push(self.events.report_and_get_code(error));
             }
             failed.0.insert(name, code);
         }

@@ -24,7 +24,8 @@ use crate::statistics::ConsumerGroup;
 use crate::{Offset, Statistics, TopicPartitionList};
 
 /// If the program has not polled the main queue for a pending rebalance after this many checks,
-/// that is reported. The checks take at most half of max.poll.interval.ms.
+/// that is reported. A check runs every quarter of max.poll.interval.ms, so the report is due after
+/// at most half of that interval.
 const STALLED_CHECKS: u32 = 2;
 
 pub(super) struct ConsumerCore {
@@ -141,8 +142,11 @@ impl ConsumerCore {
         self.group().end_poll(engines::now(&self.control));
     }
 
-    /// Notes the recent polls. Wakes the polls that are waiting, so that they count at the next
-    /// check.
+    /// Restarts max.poll.interval.ms if the program has polled since the last check, and counts how
+    /// long a rebalance has been waiting.
+    ///
+    /// It also wakes the polls that are blocked. They then look at their queue again, which counts
+    /// as a poll at the next check. So a long wait for records does not exceed the interval.
     fn check_polls(&self) {
         if self.has_polled.swap(false, Ordering::Relaxed) {
             self.note_poll();
@@ -248,7 +252,8 @@ impl ConsumerCore {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let selection = selection_of(topics).map_err(KafkaError::Subscription)?;
 
-        // While a revocation is open, only the program may unassign.
+        // A subscription replaces a manual assignment. But if a rebalance callback still waits for
+        // the program's change, only the program may unassign the partitions.
         if !self.is_managed() && !self.awaits_assignment_change.load(Ordering::Acquire) {
             self.change_assignment(|_| true, &TopicPartitionList::new())?;
         } else if revokes_all {
@@ -304,7 +309,8 @@ impl ConsumerCore {
             self.events.notifier.notify();
         }
 
-        // The pause comes first, so that no other thread gets a record that the commit lacks.
+        // Pause before the commit. Otherwise another thread could still get a record that the
+        // commit does not include.
         for name in assignment.partitions.keys().filter(|name| is_removed(name)) {
             core.pause(name);
         }

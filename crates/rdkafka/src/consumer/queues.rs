@@ -1,7 +1,7 @@
 //! [`FetchQueue`]: the main queue or a partition queue of a consumer.
 //!
-//! A queue only decodes the fetch that it is reading. Milena's consumer keeps that fetch, and takes
-//! the rest back at a seek, a pause or a revocation, from whichever thread these come.
+//! A queue only decodes the fetch that it is reading. Milena's consumer still owns that fetch, and
+//! withdraws its unread records at a seek, a pause or a revocation, even one from another thread.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -89,7 +89,8 @@ impl ReadTotals {
 /// How many polls use one reading of the clock. A reading for each record would be slow.
 const POLLS_PER_READING: u32 = 32;
 
-/// A time that is later than the arrival of the records that are being read.
+/// A cached reading of the clock. Each fetch gets a new cache, so the time is never earlier than
+/// the arrival of the records that are being read.
 #[derive(Default)]
 pub(super) struct RecentTime {
     time: Instant,
@@ -115,7 +116,8 @@ pub(super) struct UnreadLimit {
     /// queued.min.messages, if the program has set it. It is converted with the average size of the
     /// fetched records.
     records: Option<f64>,
-    /// max.partition.fetch.bytes. A lower limit for the records would only make the fetches small.
+    /// max.partition.fetch.bytes, the lower bound for the converted queued.min.messages. A smaller
+    /// limit would only make the fetches small.
     min_bytes: usize,
     fetched_bytes: f64,
     fetched_records: f64,

@@ -46,8 +46,8 @@ pub struct BaseProducer<
 > {
     pub(super) client: Client<C>,
     pub(super) queue: Arc<ProduceQueue>,
-    /// The thread that runs the callbacks holds this lock, so that they keep their order. No thread
-    /// waits for it.
+    /// The thread that runs the callbacks holds this lock, so that they keep their order. Other
+    /// threads only try the lock, and never wait for it.
     reports: Mutex<Vec<DeliveryReport>>,
     reports_successes: bool,
     partitioner: PhantomData<fn() -> Part>,
@@ -137,6 +137,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         });
     }
 
+    /// Returns the notifier that wakes the program's polls.
     fn polls(&self) -> &Notifier {
         &self.client.native.events.notifier
     }
@@ -209,6 +210,8 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         has_run
     }
 
+    /// Runs callbacks until every record has been reported. Returns None if the deadline passes
+    /// first.
     pub(super) fn flush_until(&self, deadline: Option<Instant>) -> Option<()> {
         let _without_linger = self.queue.core().flush();
         block_on(
@@ -233,6 +236,7 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         })
     }
 
+    /// Blocks until a call of the transaction API has ended, and converts its error.
     pub(super) fn transact(
         &self,
         deadline: Option<Instant>,

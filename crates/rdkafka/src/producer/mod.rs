@@ -119,7 +119,8 @@ pub trait Producer<
     /// transaction.
     fn init_transactions<T: Into<Timeout>>(&self, timeout: T) -> KafkaResult<()> {
         self.base_producer().transact(timeout.into().deadline(), async |transactions| {
-            transactions.init(false).await
+            let keeps_prepared = false;
+            transactions.init(keeps_prepared).await
         })
     }
 

@@ -67,7 +67,8 @@ struct QueuedRecords {
     bytes: usize,
     /// The records that have left the queue, but whose callback has not returned.
     reporting: usize,
-    /// Whether a commit or an abort has begun. A record after its flush would miss the transaction.
+    /// Whether a commit or an abort has begun. New records are then refused, because a record that
+    /// arrives after the flush would miss the transaction.
     is_transaction_ending: bool,
 }
 
@@ -88,6 +89,7 @@ struct StickyChoice {
 #[derive(Default)]
 struct HeldRecords {
     records: VecDeque<HeldRecord>,
+    /// The shared allocation into which the next records are copied.
     block: BytesMut,
 }
 
@@ -163,7 +165,7 @@ impl ProduceQueue {
             None
         } else {
             self.append(state, &mut record, headers.as_ref(), now, Duration::ZERO, custom)
-                .map_err(|error| self.events.explain(error))?
+                .map_err(|error| self.events.report_and_get_code(error))?
         };
 
         let mut retain = |block: &mut BytesMut, queued| {
@@ -197,7 +199,7 @@ impl ProduceQueue {
         if let Some(transactions) = self.core().transactions()
             && let Err(error) = transactions.check_open()
         {
-            self.events.explain(milena::Error::from(error));
+            self.events.report_and_get_code(milena::Error::from(error));
             return Err(RDKafkaErrorCode::State);
         }
         if state.is_transaction_ending {
@@ -211,7 +213,8 @@ impl ProduceQueue {
         let is_full = state.records == self.limits.records
             || memory_of(state.records + 1, state.bytes + size) > self.limits.memory;
 
-        // An empty queue takes any record, or one above the limit for memory could never be sent.
+        // An empty queue accepts any record. Otherwise a record that alone exceeds the memory limit
+        // could never be sent.
         if is_full && state.records > 0 { Err(RDKafkaErrorCode::QueueFull) } else { Ok(()) }
     }
 
@@ -271,8 +274,9 @@ impl ProduceQueue {
         }
     }
 
-    /// Returns the partition of a record whose key does not decide. It changes after a time, not
-    /// after a size as in Kafka.
+    /// Returns the sticky partition, if the partitioner does not place this record by its key. As
+    /// in librdkafka, the choice changes after sticky.partitioning.linger.ms. Kafka's producer
+    /// changes it after a number of bytes instead.
     fn sticky_partition(
         &self,
         topic: &mut ProducedTopic,
@@ -356,12 +360,12 @@ impl ProduceQueue {
 
             if let Some(error) = last_error {
                 self.fail_transaction(&error.string());
-                self.events.explain(error);
+                self.events.report_and_get_code(error);
             }
         }
     }
 
-    /// Returns the error of a record that was held for this time, if it is too long.
+    /// Returns the error for a held record that has waited too long, or None if it may wait on.
     fn expiry(&self, topic: &str, waited: Duration) -> Option<RDKafkaError> {
         let view = self.core().metadata().view();
         let topic_error = view.topic_errors.get(topic).copied();
@@ -385,8 +389,9 @@ impl ProduceQueue {
         ))
     }
 
-    /// Sets whether `push` refuses records because their transaction ends. It waits for a `push` of
-    /// another thread.
+    /// Sets whether `push` refuses records because their transaction is ending. This takes the same
+    /// lock as `push`, so a concurrent record is either queued before this call returns, or
+    /// refused.
     pub(super) fn set_transaction_ending(&self, is_ending: bool) {
         self.state.lock().is_transaction_ending = is_ending;
     }

@@ -23,13 +23,16 @@ pub(super) struct RetainedRecord {
     has_value: bool,
     pub(super) timestamp: i64,
     pub(super) headers: Option<OwnedHeaders>,
-    /// Atomic only to be `Send`, like the value that it stands for.
+    /// The pointer for the delivery callback. It is atomic only because a raw pointer is not
+    /// `Send`. The value behind it is `Send`.
     opaque: AtomicPtr<c_void>,
 }
 
 impl RetainedRecord {
-    /// Copies a record into the current block of its queue. Blocks grow with the number of `queued`
-    /// records.
+    /// Copies a record into `block`, an allocation that the records of one queue share.
+    ///
+    /// If the block is full, the new one has room for as many records of this size as are `queued`,
+    /// up to [`BLOCK_MAX`]. So a busy queue allocates rarely, and a quiet one wastes no memory.
     pub(super) fn new(
         record: &Record<'_>,
         headers: Option<OwnedHeaders>,

@@ -68,7 +68,8 @@ impl SentRecords {
         if records.is_empty() {
             self.active.push_back(id);
 
-            // Polling the first record makes its result wake the polls.
+            // Poll the first record once. That registers the waker, so its result will wake the
+            // program's polls.
             if Pin::new(&mut delivery).poll(&mut Context::from_waker(polls)).is_ready() {
                 polls.wake_by_ref();
             }
@@ -99,7 +100,7 @@ impl SentRecords {
             if let Some(error) = last_error
                 && error.kind() != ErrorKind::Closed
             {
-                events.explain(error);
+                events.report_and_get_code(error);
             }
 
             if partition.records.is_empty() {
@@ -121,8 +122,8 @@ impl SentRecords {
                 && (includes_unsent || delivery.attempts() > 0)
             {
                 let report = partition.pop(Waker::noop(), &mut None).or_else(|| {
-                    // The Sender has the record and may still send it, even if it has not done so
-                    // yet.
+                    // The record has no result yet, so the Sender still has it and may send it.
+                    // Report it as in flight, even if it has not been sent so far.
                     let (_, record) = partition.records.pop_front()?;
                     Some(partition.failure(RDKafkaErrorCode::PurgeInflight, record))
                 });
@@ -208,6 +209,7 @@ fn delivery_code(error: &milena::Error, delivery: &Delivery) -> RDKafkaErrorCode
     }
 }
 
+/// Tells the program whether a purged record may have been written: only `PurgeInflight` may.
 fn purge_code(delivery: &Delivery) -> RDKafkaErrorCode {
     if delivery.attempts() == 0 {
         RDKafkaErrorCode::PurgeQueue

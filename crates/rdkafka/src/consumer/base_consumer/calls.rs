@@ -120,7 +120,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Replaces the assignment. A partition without an offset starts at the committed one.
     fn assign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
-        self.base_consumer().assign_partitions(partitions, true)
+        let replaces = true;
+        self.base_consumer().assign_partitions(partitions, replaces)
     }
 
     /// Removes all partitions.
@@ -130,7 +131,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Adds partitions. Fails if one is assigned.
     fn incremental_assign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
-        self.base_consumer().assign_partitions(partitions, false)
+        let replaces = false;
+        self.base_consumer().assign_partitions(partitions, replaces)
     }
 
     /// Removes partitions. Fails if one is not assigned.
