@@ -31,8 +31,8 @@ impl SecurityError {
         self.is_retriable
     }
 
-    /// Adds a sentence that only a Rust programmer can follow. It is not part of the text: the
-    /// client's error has it as its advice.
+    /// Adds advice that refers to the Rust API, and so would not help the user of a program. The
+    /// advice is not part of the error's text: the client's error returns it separately.
     #[must_use]
     pub fn with_api_advice(self, sentence: &'static str) -> Self {
         Self { api_advice: Some(sentence), ..self }

@@ -1,8 +1,8 @@
-//! The HTTP/1.1 client, on hyper: one request per connection, no redirects, and a SOCKS5 proxy or
-//! that of `HTTPS_PROXY`.
+//! The HTTP/1.1 client. It sends one request per connection and follows no redirects. It can use a
+//! SOCKS5 proxy, or the proxy in `HTTPS_PROXY`.
 //!
-//! Requests and responses contain secrets. hyper logs none of their bytes; ureq logs all of them at
-//! TRACE.
+//! It is built on hyper because requests and responses contain secrets: hyper logs none of their
+//! bytes, while ureq logs all of them at TRACE.
 
 use std::env;
 use std::error::Error;
@@ -382,6 +382,8 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
     let has_length = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING]
         .iter()
         .any(|name| response.headers().contains_key(name));
+    // Many servers close a TLS connection without close_notify. If no header gives the length of
+    // the body, that is its normal end.
     let is_end = |error: &io::Error| !has_length && error.kind() == io::ErrorKind::UnexpectedEof;
 
     // Collect the parts separately, because a growing buffer would leave copies of a token in freed
@@ -390,7 +392,6 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
     let mut size = 0;
     while let Some(frame) = response.frame().await {
         let data = match frame {
-            // Many servers close without close_notify.
             Err(error) if causes(&error).filter_map(<dyn Error>::downcast_ref).any(is_end) => break,
             frame => frame?.into_data().unwrap_or_default(),
         };
@@ -406,7 +407,7 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
     Ok(HttpResponse { status: response.status().as_u16(), body, is_complete: size <= bytes_max })
 }
 
-/// An error of TLS is final. All others are retriable.
+/// Converts the error of a request. A TLS error is final, and all other errors are retriable.
 fn explain(error: &(dyn Error + 'static)) -> SecurityError {
     if let Some(tls_error) = causes(error).find_map(|cause| tls::explain(cause.downcast_ref()?)) {
         return tls_error;

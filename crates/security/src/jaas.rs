@@ -202,7 +202,9 @@ fn unescape(text: &str) -> Secret {
     let mut value = String::with_capacity(text.len());
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
-        value.push(match chars.next_if(|_| c == '\\') {
+        // The next character is consumed only after a backslash.
+        let escaped = chars.next_if(|_| c == '\\');
+        value.push(match escaped {
             None => c,
             Some('a') => '\x07',
             Some('b') => '\x08',

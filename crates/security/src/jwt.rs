@@ -49,7 +49,9 @@ fn fixed_size_signature(der: &[u8]) -> Option<Vec<u8>> {
 
     let mut signature = Vec::with_capacity(64);
     for number in Vec::<UintRef<'_>>::from_der(der).ok()? {
-        signature.resize(signature.len() + 32_usize.checked_sub(number.as_bytes().len())?, 0);
+        // DER omits leading zeros, so pad each number on the left.
+        let padding = 32_usize.checked_sub(number.as_bytes().len())?;
+        signature.resize(signature.len() + padding, 0);
         signature.extend(number.as_bytes());
     }
     Some(signature)

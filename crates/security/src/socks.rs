@@ -16,7 +16,7 @@ use tokio_socks::tcp::Socks5Stream;
 pub async fn connect(socket: TcpStream, host: &str, port: u16) -> io::Result<TcpStream> {
     let (kind, reason) = match Socks5Stream::connect_with_socket(socket, (host, port)).await {
         Ok(stream) => return Ok(stream.into_inner()),
-        // OpenSSH sends no reply in this case.
+        // If OpenSSH cannot reach the host, it closes the connection without a reply.
         Err(Error::Io(error))
             if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) =>
         {

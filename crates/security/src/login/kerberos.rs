@@ -63,10 +63,11 @@ impl KerberosLogin {
         if self.tickets.get(&host).is_none_or(|cached| now >= cached.renew_at) {
             match self.request_ticket(&host, now) {
                 Ok(ticket) => {
+                    // Renew after 80 % of the remaining lifetime, which is Kafka's default too.
                     let renew_at = now + (ticket.endtime - now) / 5 * 4;
                     self.tickets.insert(host.clone(), CachedTicket { ticket, renew_at });
                 }
-                // The old ticket is still valid.
+                // The renewal has failed, but the old ticket is still valid, so use that.
                 Err(_) if self.tickets.contains_key(&host) => {}
                 Err(error) => {
                     return Err(error
@@ -160,6 +161,9 @@ impl GssapiClient {
     /// The offer is invalid, or requires wrapped requests.
     pub fn choose_layer(&self, offer: &[u8]) -> Result<SecretBytes> {
         let tokens = self.0.per_message_tokens()?;
+
+        // The offer and the reply both have four bytes: a bit mask of layers, and the maximum size
+        // of a wrapped message (RFC 4752, 3.1).
         match tokens.verify_wrap_unsealed(offer).map_err(failure)?.message[..] {
             [layers, _, _, _] if layers & NO_SECURITY_LAYER != 0 => {}
             _ => bail!("the broker requires a GSSAPI security layer: only `auth` is supported"),

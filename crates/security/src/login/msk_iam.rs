@@ -58,7 +58,7 @@ impl AwsKeys {
         query.push(("X-Amz-SignedHeaders", "host"));
 
         let no_body = hex(&Sha256.digest(b""));
-        let request = Secret::new(
+        let canonical_request = Secret::new(
             [
                 "GET\n/\n",
                 encode_form(&query).expose(),
@@ -69,17 +69,20 @@ impl AwsKeys {
             ]
             .concat(),
         );
-        let signed =
-            [ALGORITHM, &time, &scope, hex(&Sha256.digest(request.as_ref())).expose()].join("\n");
+        let request_digest = hex(&Sha256.digest(canonical_request.as_ref()));
+        let string_to_sign = [ALGORITHM, &time, &scope, request_digest.expose()].join("\n");
 
         let key = SecretBytes::new([b"AWS4", self.secret_access_key.as_ref()].concat());
         let key =
             scope_parts.iter().fold(key, |key, part| Sha256.hmac(key.expose(), part.as_bytes()));
-        let signature = hex(&Sha256.hmac(key.expose(), signed.as_bytes()));
+        let signature = hex(&Sha256.hmac(key.expose(), string_to_sign.as_bytes()));
 
         query.extend([("X-Amz-Signature", signature.expose().as_str()), ("User-Agent", "milena")]);
         let url = Secret::new(["https://", &host, "/?", encode_form(&query).expose()].concat());
-        let expires_at = self.expires_at.into_iter().fold(now + LIFETIME, SystemTime::min);
+        let expires_at = match self.expires_at {
+            Some(keys_expire_at) => keys_expire_at.min(now + LIFETIME),
+            None => now + LIFETIME,
+        };
         Ok(BearerToken { value: BASE64_URL_SAFE_NO_PAD.encode(url).into(), expires_at })
     }
 }

@@ -30,6 +30,10 @@ impl Default for RefreshPolicy {
 
 impl RefreshPolicy {
     /// Returns the time from now to the refresh of a new token. `random` is between 0 and 1.
+    ///
+    /// As in Kafka, `min_period` and `buffer` are both ignored if the lifetime is too short for
+    /// their sum. With the defaults, a token of 10 minutes is refreshed after 5, to keep the
+    /// buffer. A token of 5 minutes is refreshed after about 4.
     pub fn refresh_after(&self, lifetime: Duration, random: f64) -> Duration {
         let in_window =
             lifetime.mul_f64((self.window_factor + self.window_jitter * random).min(1.0));

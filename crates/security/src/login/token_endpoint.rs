@@ -25,6 +25,8 @@ impl BearerToken {
         Ok(Self::with_expiry(read_token(path)?, &Value::Null))
     }
 
+    /// Takes the expiry from the token's `exp` claim, or else from `expires_in` of the endpoint's
+    /// response, or else assumes [`DEFAULT_LIFETIME`].
     fn with_expiry(value: Secret, expires_in: &Value) -> Self {
         let after = |start: SystemTime, seconds: &Value| {
             // Some identity providers send numbers as text.
@@ -150,6 +152,7 @@ fn token_in(
             details.map(|text| format!(": {:.300}", secrets.iter().fold(text, hide).expose()));
         let text = format!("HTTP {status}{}", details.collect::<String>());
 
+        // These are the statuses that Kafka does not retry. A timeout (408) is not among them.
         let is_final = matches!(status, 400..=407 | 409..=415 | 501 | 505);
         return Err(if is_final {
             SecurityError::new(text)

@@ -29,9 +29,11 @@ pub fn random_salt() -> Vec<u8> {
     salt_from(random_bytes())
 }
 
-/// Writes 130 bits in base 36, like Kafka's tools. So the form of a salt does not reveal whether
-/// its user exists.
+/// Formats 130 bits of `number` in base 36, as Kafka's tools do for a salt. The salt that a broker
+/// makes up for an unknown user then looks like a real one, and does not reveal whether the user
+/// exists.
 pub fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
+    // Of the 136 bits, keep the lowest 130.
     number[0] &= 0b11;
 
     let mut salt = Vec::new();

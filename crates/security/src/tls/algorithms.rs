@@ -19,6 +19,7 @@ impl Algorithms {
         Self { all: provider.all.to_vec(), schemes: provider.mapping.to_vec() }
     }
 
+    /// Leaks the lists, because rustls needs static references. The provider is built only once.
     pub(super) fn leak(self) -> WebPkiSupportedAlgorithms {
         WebPkiSupportedAlgorithms { all: self.all.leak(), mapping: self.schemes.leak() }
     }

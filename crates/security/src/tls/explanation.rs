@@ -238,20 +238,25 @@ impl RefusedChain<'_> {
         })
     }
 
+    /// Returns the peer's own certificate, followed by its intermediates.
     fn certificates(&self) -> impl Iterator<Item = &CertificateFields<'_>> {
         std::iter::once(&self.own).chain(&self.intermediates)
     }
 
+    /// Whether `ca` is the issuer of a certificate that the peer has sent.
     fn has_issued(&self, ca: DistinguishedName<'_>) -> bool {
         self.certificates().any(|certificate| certificate.issuer_name.0 == ca.0)
     }
 
+    /// Finds the intermediate whose validity begins or ends at `date`. webpki reports only that
+    /// date, and not the certificate.
     fn ca_with_date(&self, date: UnixTime) -> Option<DistinguishedName<'_>> {
         let has_date =
             |ca: &&CertificateFields<'_>| ca.validity().is_some_and(|dates| dates.contains(&date));
         self.intermediates.iter().find(has_date).map(|ca| ca.subject_name)
     }
 
+    /// Returns an explanation if a CA of this chain has a key that is not supported.
     fn explain_key_of_ca(&self) -> Option<String> {
         let roots = self
             .roots

@@ -118,11 +118,13 @@ impl<'a> Reader<'a> {
         Some(self.read_field(4)?.to_vec().into())
     }
 
+    /// Reads bytes that are preceded by their length, which itself has `length_size` bytes.
     fn read_field(&mut self, length_size: usize) -> Option<&'a [u8]> {
         let length = self.read_number(length_size)?;
         self.0.split_off(..length)
     }
 
+    /// Reads a big-endian number of `size` bytes.
     fn read_number(&mut self, size: usize) -> Option<usize> {
         let bytes = self.0.split_off(..size)?;
         Some(bytes.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)))

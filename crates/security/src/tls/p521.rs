@@ -40,7 +40,8 @@ pub(super) fn add_algorithms(algorithms: &mut Algorithms) {
         }
     }
 
-    // TLS 1.3 uses only the first curve. In TLS 1.2 the scheme names only the hash.
+    // TLS 1.3 ties this scheme to P-521, and rustls then tries only the first algorithm of the
+    // list. In TLS 1.2 the scheme names only the hash, so the other curves are valid too.
     let curves = [alg_id::ECDSA_P521, alg_id::ECDSA_P384, alg_id::ECDSA_P256];
     let of_scheme = curves
         .into_iter()

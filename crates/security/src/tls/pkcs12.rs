@@ -44,7 +44,8 @@ pub(super) fn trusted(
 ) -> Result<Vec<CertificateDer<'static>>> {
     let Bags { keys, mut certificates } = open(bytes, password)?;
     let is_entry = |bag: &Bag<_>| bag.is_trusted || keys.iter().any(|key| bag.belongs_to(key));
-    // Unlike keytool, OpenSSL does not mark certificates as trusted.
+    // Unlike keytool, OpenSSL does not mark certificates as trusted. So if no certificate is marked
+    // or belongs to a key, all of them are trusted.
     if certificates.iter().any(is_entry) {
         certificates.retain(is_entry);
     }
@@ -58,6 +59,8 @@ pub(super) fn identity(
 ) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>)> {
     let Bags { keys, mut certificates } = open(bytes, password)?;
     let key = only_key(keys)?;
+    // A certificate that is marked as trusted is an entry of its own, and not part of the key's
+    // chain.
     certificates.retain(|bag| !bag.is_trusted || bag.belongs_to(&key));
 
     let mut chain = Vec::new();
@@ -280,6 +283,8 @@ impl StoreReader<'_> {
         })
     }
 
+    /// Deducts iterations from the file's budget. `None` stands for a cost that is invalid or too
+    /// high.
     fn spend(&mut self, cost: Option<u64>) -> ReadResult<()> {
         self.remaining_cost = cost
             .and_then(|cost| self.remaining_cost.checked_sub(cost))

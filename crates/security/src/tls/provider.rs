@@ -119,6 +119,8 @@ pub fn new_p256_key() -> Result<SecretBytes> {
     // The key must be less than the order of the curve, which starts with 0xffffffff.
     number[0] = number[0].min(0xfe);
 
+    // The bytes around the number are the DER headers of PKCS#8. First load the key without its
+    // public part, so that the provider computes that part. Then encode both.
     let private =
         [b"\x30\x41", ALGORITHM, b"\x04\x27\x30\x25\x02\x01\x01\x04\x20", &*number].concat();
     let public_key = signing_key(PrivateKeyDer::Pkcs8(private.into()))?

@@ -1,8 +1,8 @@
 //! RSA keys that are only for PSS signatures (RFC 4055), as `keytool -keyalg RSASSA-PSS` creates
 //! them (behaviour security_59).
 //!
-//! The providers have the signatures, but only for keys of the type rsaEncryption. This file adds
-//! names, and no cryptography.
+//! The providers implement PSS signatures, but only for keys of the type rsaEncryption. This file
+//! registers the same implementations under the identifiers of PSS keys, and adds no cryptography.
 
 use std::sync::Arc;
 
@@ -27,7 +27,8 @@ struct PssScheme {
     own: SignatureScheme,
     /// The scheme with the same signatures for a key of the type rsaEncryption.
     ordinary: SignatureScheme,
-    /// Names the signature in a certificate, and also a key that is limited to it.
+    /// The identifier of this signature in a certificate. A key that is limited to this signature
+    /// has the same identifier.
     id: AlgorithmIdentifier,
 }
 
@@ -109,6 +110,8 @@ pub(super) fn load_key(
         return None;
     }
 
+    // Load the numbers as an ordinary RSA key. Its public key then needs the PSS identifier again,
+    // or it would not match the certificate.
     let ordinary =
         provider.load_private_key(PrivateKeyDer::Pkcs1(numbers.value().to_vec().into())).ok()?;
     let public_key = join(&[algorithm, *sequence(&ordinary.public_key()?)?.last()?])?.into();

@@ -27,7 +27,7 @@ pub struct StoreSettings {
     pub certificates: Option<SecretBytes>,
 }
 
-/// Where the user writes the `ssl.*` settings for a server.
+/// Where the user writes the `ssl.*` settings for the connections to one kind of endpoint.
 ///
 /// A token endpoint and a schema registry do not use the settings for the brokers. So an error
 /// about them must not advise to set `ssl.truststore.location`, which would have no effect.
@@ -125,7 +125,7 @@ const SETTINGS: [(&str, Setter); 19] = [
 ];
 
 impl SslSettings {
-    /// Returns the defaults for a server that has its own settings, such as a token endpoint.
+    /// Returns the defaults for an endpoint that has its own settings, such as a token endpoint.
     pub fn written_in(place: SslSettingsPlace) -> Self {
         Self { place, ..Self::default() }
     }
@@ -179,13 +179,17 @@ impl SslSettings {
     /// # Errors
     /// The store cannot be read or is empty.
     pub fn truststore(&self) -> Result<Option<Vec<CertificateDer<'static>>>> {
-        self.truststore.read("ssl.truststore.location", "ssl.truststore.certificates", |bytes| {
-            let certificates = store::trusted(bytes, self.truststore.password.as_ref())?;
-            if certificates.is_empty() {
-                bail!("found no certificate: PEM starts with -----BEGIN CERTIFICATE-----");
-            }
-            Ok(certificates)
-        })
+        self.truststore.source().read(
+            "ssl.truststore.location",
+            "ssl.truststore.certificates",
+            |bytes| {
+                let certificates = store::trusted(bytes, self.truststore.password.as_ref())?;
+                if certificates.is_empty() {
+                    bail!("found no certificate: PEM starts with -----BEGIN CERTIFICATE-----");
+                }
+                Ok(certificates)
+            },
+        )
     }
 
     /// Reads this side's key and certificate chain. Returns `None` if no key store is set.
@@ -204,34 +208,53 @@ impl SslSettings {
 
         let password = self.keystore.password.as_ref();
         let key_password = self.key_password.as_ref();
-        let key_store = StoreSettings {
-            location: self.key_location.clone(),
-            password: None,
-            certificates: self.key.clone(),
-        };
-        let key = key_store.read("the key file", "ssl.keystore.key", |bytes| {
-            store::parse_pem(bytes, password)?.private_key(key_password)
-        })?;
+        let key = self.read_separate_key()?;
 
-        self.keystore.read("ssl.keystore.location", "ssl.keystore.certificate.chain", |bytes| {
-            let (key, chain) = match key {
-                Some(key) => (key, store::parse_pem(bytes, password)?.certificates),
-                None => store::identity(bytes, password, key_password)?,
-            };
-            certify(key, chain)
+        self.keystore.source().read(
+            "ssl.keystore.location",
+            "ssl.keystore.certificate.chain",
+            |bytes| {
+                let (key, chain) = match key {
+                    Some(key) => (key, store::parse_pem(bytes, password)?.certificates),
+                    None => store::identity(bytes, password, key_password)?,
+                };
+                certify(key, chain)
+            },
+        )
+    }
+
+    /// Reads the private key from `key` or `key_location`. Returns `None` if neither is set: the
+    /// key is then in the key store, if there is one.
+    fn read_separate_key(&self) -> Result<Option<PrivateKeyDer<'static>>> {
+        let source = FileOrPem { location: self.key_location.as_deref(), pem: self.key.as_ref() };
+        source.read("the key file", "ssl.keystore.key", |bytes| {
+            store::parse_pem(bytes, self.keystore.password.as_ref())?
+                .private_key(self.key_password.as_ref())
         })
     }
 }
 
 impl StoreSettings {
-    /// Passes the content of the store to `parse`. Errors get the name of the setting.
+    fn source(&self) -> FileOrPem<'_> {
+        FileOrPem { location: self.location.as_deref(), pem: self.certificates.as_ref() }
+    }
+}
+
+/// The two settings that can provide a store or a key: a file, or PEM text. At most one may be set.
+struct FileOrPem<'a> {
+    location: Option<&'a Path>,
+    pem: Option<&'a SecretBytes>,
+}
+
+impl FileOrPem<'_> {
+    /// Passes the content to `parse`. `file_key` and `pem_key` name the two settings in errors.
     fn read<T>(
         &self,
         file_key: &str,
         pem_key: &str,
         parse: impl FnOnce(&[u8]) -> Result<T>,
     ) -> Result<Option<T>> {
-        match (&self.location, &self.certificates) {
+        match (self.location, self.pem) {
             (None, None) => Ok(None),
             (Some(_), Some(_)) => bail!("{file_key} and {pem_key} are both set: remove one"),
             (None, Some(pem)) => {

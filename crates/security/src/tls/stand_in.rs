@@ -40,8 +40,8 @@ impl StandIn {
         let mut fields = items(original, Tag::Sequence)?;
         let extensions;
         if parsed.is_version_1 {
-            // Version 1 ends with the key. Extensions must not become valid through the new
-            // version.
+            // A valid certificate of version 1 has six fields, and ends with the key. Refuse more,
+            // or appended extensions would take effect when the version becomes 3.
             if fields.len() != 6 {
                 return None;
             }

@@ -22,7 +22,10 @@ enum StoreFormat {
 impl StoreFormat {
     fn of(bytes: &[u8]) -> Self {
         match bytes {
+            // The magic number of JKS.
             [0xfe, 0xed, 0xfe, 0xed, ..] => Self::Jks,
+            // A certificate and a PKCS#12 store both begin with a sequence (0x30) and its length.
+            // In a certificate another sequence follows, and in a store the version number.
             [0x30, 0x82, _, _, 0x30, ..] => Self::Der,
             [0x30, 0x80..=0x84, ..] => Self::Pkcs12,
             _ => Self::Pem,

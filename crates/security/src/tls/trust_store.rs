@@ -140,7 +140,8 @@ impl TrustStore {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        // rustls cannot parse version 1, and has no function for a bare key in TLS 1.2.
+        // rustls cannot parse a certificate of X.509 version 1, and for TLS 1.2 it has no function
+        // that takes a bare key. So extract the key, and let webpki check the signature.
         let Some((_, algorithms)) =
             self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme)
         else {
@@ -168,7 +169,8 @@ impl TrustStore {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        // In TLS 1.3 rustls tries one algorithm for a scheme, but an RSA-PSS key has two forms.
+        // For TLS 1.3, rustls tries only the first algorithm of a scheme. An RSA-PSS key can have
+        // one of two identifiers, so use the check for TLS 1.2, which tries all algorithms.
         if rsa_pss::is_own_scheme(signed.scheme) {
             return self.verify_tls12_signature(message, certificate, signed);
         }
@@ -212,8 +214,9 @@ fn can_be_root(certificate: &CertificateDer<'_>) -> bool {
     fields.can_sign_certificates()
 }
 
-/// webpki ignores keyUsage. So a peer whose own certificate has `CA:TRUE` could sign for any name,
-/// even without keyCertSign.
+/// Checks that each intermediate may sign certificates. webpki ignores keyUsage, so without this
+/// check a peer whose own certificate has `CA:TRUE` could sign for any name, even without
+/// keyCertSign.
 ///
 /// Java: `KeyChecker.verifyCAKeyUsage`.
 fn verify_issuers(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> {

@@ -61,8 +61,8 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// The CN counts only for a certificate in the trust store, because the name constraints of a CA do
-/// not cover it.
+/// Checks that the certificate is for `name`. The CN is accepted only if the certificate itself is
+/// in the trust store, because a CA's name constraints are not applied to the CN.
 fn verify_name(
     certificate: &CertificateDer<'_>,
     name: &ServerName<'_>,
