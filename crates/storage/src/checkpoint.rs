@@ -132,7 +132,7 @@ pub struct ClosedLog {
 impl CleanShutdown {
     const BEFORE_EPOCH: &str = r#"{"version":0,"brokerEpoch":"#;
 
-    /// Ignores what is invalid: the logs then count as unverified.
+    /// Ignores invalid lines. A log whose line is missing then counts as unverified.
     pub(crate) fn parse(text: &str) -> Self {
         let mut lines = text.lines();
         let epoch = lines.next().and_then(|line| {

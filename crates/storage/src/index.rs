@@ -158,10 +158,16 @@ impl<E: IndexEntry> Index<E> {
         })
     }
 
-    /// Checks that the index is valid for a segment with `end_relative_offset`. Checks only the
-    /// last entry, like Kafka's `AbstractIndex.sanityCheck`, or `all` entries, because a power cut
-    /// may leave gaps.
-    pub(crate) fn sanity_check(&self, end_relative_offset: i64, all: bool) -> Result<()> {
+    /// Checks that the index is valid for a segment with `end_relative_offset`.
+    ///
+    /// Normally it checks only the last entry, like Kafka's `AbstractIndex.sanityCheck`. After a
+    /// crash the caller sets `checks_all_entries`, because a power cut may leave holes within the
+    /// file.
+    pub(crate) fn sanity_check(
+        &self,
+        end_relative_offset: i64,
+        checks_all_entries: bool,
+    ) -> Result<()> {
         let size = self.size.load(Ordering::Acquire);
         if !size.is_multiple_of(E::SIZE as u64) {
             return Err(self.corrupt(format!(
@@ -170,7 +176,7 @@ impl<E: IndexEntry> Index<E> {
             )));
         }
 
-        if !all {
+        if !checks_all_entries {
             let last = self.last()?.map_or(0, |last| i64::from(last.relative_offset()));
             let in_range = (0..end_relative_offset).contains(&last);
             return if in_range {

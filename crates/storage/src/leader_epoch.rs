@@ -103,15 +103,17 @@ impl LeaderEpochFileCache {
     }
 
     fn is_known(&self, epoch: i32, start_offset: i64) -> bool {
-        // Do not compare with the last entry: it may be an epoch without records yet.
+        // Look up the epoch at this offset instead of taking the last entry, because the last entry
+        // may be an epoch that has no records yet.
         epoch < 0 || self.epoch_for_offset(start_offset).is_some_and(|known| known >= epoch)
     }
 
-    /// The entries that outlive a restart of a log with these offsets: those that have records.
+    /// Returns the entries to write to the file for a log with these offsets. These are the epochs
+    /// that have records.
     ///
-    /// A log that retention has emptied also keeps its first entry. Nothing else says which history
-    /// its deleted records belonged to, and the controller needs that to tell a replica that
-    /// continues this history from one with records that were never committed.
+    /// A log that retention has emptied also keeps its first entry, because nothing else shows
+    /// which epoch its deleted records had. The controller needs that epoch to distinguish a
+    /// replica that continues these records from one whose records were never committed.
     pub(crate) fn durable_entries(&self, log: Range<i64>) -> &[EpochEntry] {
         let with_records = self.entries.partition_point(|entry| entry.start_offset < log.end);
         match self.entries.first() {
@@ -218,7 +220,9 @@ impl LeaderEpochCheckpointFile {
             .map(Some)
     }
 
-    /// The second half, for the last flush of a log.
+    /// The second half of a [`write`](Self::write): gives the staged file its name. It does not
+    /// compare `flush` with earlier ones, so use it only for the last flush, when the log is
+    /// closed.
     pub(crate) fn replace_with(
         &self,
         staged: &StagedFile,

@@ -147,8 +147,8 @@ impl LogHandle {
     /// Locks the files of the log. Required to delete, replace or truncate segments. Take it before
     /// [`log`](Self::log).
     ///
-    /// So the log itself is locked only to read and to change its list of segments, and appends can
-    /// continue while files are deleted.
+    /// This separate lock lets appends continue while files are deleted, because the log itself is
+    /// then locked only briefly, to read or change its list of segments.
     pub fn change_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock()
     }
@@ -514,8 +514,9 @@ impl LogManager {
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
             match compact(&handle, cleanable, now_ms) {
-                // Skip a log whose pass made no progress. The high watermark of a follower can be
-                // in the middle of the first dirty batch. Another pass would be the same.
+                // Skip a log whose pass made no progress, or this loop would repeat that pass
+                // forever. This happens if a follower's high watermark is within the first dirty
+                // batch.
                 Ok(true) if handle.log().lock().first_dirty_offset() <= cleanable.first_dirty => {
                     skipped.insert(name.clone());
                 }

@@ -151,8 +151,12 @@ impl ProducerStateManager {
         self.producers.values().any(|entry| entry.coordinator_epoch >= 0)
     }
 
-    /// Notes a batch that waits for its verification. If that fails, the producer's next batch must
-    /// not be appended before it.
+    /// Remembers the lowest sequence number of an unknown producer whose batch awaits verification.
+    ///
+    /// An unknown producer may normally start with any sequence number. Suppose that the
+    /// verification of batch 0..=9 fails with a retriable error, and that batch 10..=19 passes.
+    /// Without this entry, the second batch would be appended first, and the retry of the first
+    /// would be refused.
     pub(crate) fn expect_sequence(&mut self, producer_id: i64, producer_epoch: i16, sequence: i32) {
         if self.producers.contains_key(&producer_id) {
             return;

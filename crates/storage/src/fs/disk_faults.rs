@@ -23,7 +23,8 @@ pub struct DiskFaults(Arc<Switches>);
 struct FreeSpace {
     /// Bytes that were deleted since the disk became full, minus bytes written since.
     bytes: u64,
-    /// Sizes of allocated files. The files themselves are empty in memory.
+    /// The sizes that files got from `allocate`. They are recorded here, because a file system in
+    /// memory leaves such files empty.
     allocated: BTreeMap<PathBuf, u64>,
 }
 

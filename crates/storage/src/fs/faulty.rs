@@ -190,8 +190,8 @@ impl FaultyFileSystem {
             self.inner.create_dir_all(dir)?;
         }
 
-        // A file is lost with a directory that was never durable, even if that was renamed or
-        // deleted since.
+        // If a directory was never durable, its files are lost with it. That also holds if the
+        // directory has been renamed or deleted since.
         let has_dir = |path: &Path| {
             path.parent().is_none_or(|dir| dir.as_os_str().is_empty() || self.inner.exists(dir))
         };
@@ -333,8 +333,8 @@ impl FileSystem for FaultyFileSystem {
                 continue;
             }
 
-            // Earlier changes belong to the directory that is being renamed or removed, and not to
-            // a later one with its name.
+            // If a directory is renamed or removed, first apply the pending changes inside it.
+            // Otherwise they would end up in a later directory with the same name.
             if let NameOperation::Rename(gone, _) | NameOperation::Remove(gone) = &operation {
                 for earlier in pending.extract_if(.., |earlier| earlier.is_in(gone)) {
                     durable.apply(&earlier);
@@ -581,7 +581,7 @@ impl Namespace {
             NameOperation::CreateDir(path) => {
                 self.dirs.insert(path.clone());
             }
-            // One file needs no search for the entries below it.
+            // For a single file, skip the search for entries below the path.
             NameOperation::Remove(path) if self.files.contains_key(path) => {
                 self.files.remove(path);
             }

@@ -131,13 +131,13 @@ pub trait FileLock: Debug + Send + Sync {
     /// Makes all files and directories durable that are on the volume of the locked file, including
     /// those of other programs (syncfs).
     ///
-    /// It is a method of the lock because Linux reports only the write errors since a file was
-    /// opened.
+    /// This is a method of the lock because the lock's file is open all the time. Linux reports
+    /// only the write errors that have occurred since the file was opened.
     ///
     /// # Errors
-    /// [`io::ErrorKind::Unsupported`] if that is not as safe as a sync of each file. Or any write
-    /// to the volume has failed since the lock was taken. In both cases, a sync of each file shows
-    /// which ones are durable.
+    /// [`io::ErrorKind::Unsupported`] if syncfs is not as safe here as a sync of each file. Another
+    /// error if any write to the volume has failed since the lock was taken. In both cases, the
+    /// caller must sync each file to learn which ones are durable.
     fn sync_volume(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }

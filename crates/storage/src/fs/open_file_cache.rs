@@ -276,9 +276,9 @@ impl CachedFiles {
         })
     }
 
-    /// Opens files before they are deleted or replaced, so that their users can continue. If a file
-    /// cannot be opened for lack of file descriptors, its users lose it: deleting must work then,
-    /// too.
+    /// Opens files before they are deleted or replaced, so that their users can continue to read
+    /// them. A failure to open one is ignored, and its users then lose access to it, because
+    /// deleting must also work when the process has no file descriptors left.
     fn keep_open(&self, slots: &[Arc<RingSlot>], states: &mut [RwLockWriteGuard<'_, SlotState>]) {
         for (slot, state) in slots.iter().zip(states).filter(|(_, state)| state.handle.is_none()) {
             state.handle = self.open_again(slot, &state.path).ok();
@@ -333,7 +333,8 @@ impl FileSystem for CachedFileSystem {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         if from.starts_with(to) || to.starts_with(from) {
-            // This has no effect or is an error.
+            // A rename to the same path has no effect, and one into or onto its own directory
+            // fails. Either way, no cached path changes.
             return self.0.inner.rename(from, to);
         }
 
@@ -343,7 +344,8 @@ impl FileSystem for CachedFileSystem {
         let mut replaced_states = lock_all(&replaced);
         self.0.keep_open(&replaced, &mut replaced_states);
 
-        // Close the files first. Windows cannot rename a directory that has open files.
+        // If `from` is a directory, close the files in it first. Windows cannot rename a directory
+        // that has open files.
         for state in moved_states.iter_mut().filter(|state| state.path != from) {
             state.handle = None;
         }
@@ -395,7 +397,8 @@ impl FileSystem for CachedFileSystem {
     }
 }
 
-/// A file for the user of the cache. Opened again whenever it is used.
+/// The file that a user of the cache holds. If the cache has closed it, the next use opens it
+/// again.
 #[derive(Debug)]
 struct CachedFile {
     fs: Arc<CachedFiles>,

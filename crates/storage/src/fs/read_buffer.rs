@@ -12,12 +12,13 @@ const SPARE_MAX: usize = 8;
 
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
-/// May contain the bytes of an earlier read, even from another topic. So return only the part that
-/// was written.
+/// A reused buffer. It may contain the bytes of an earlier read, even from another topic, so the
+/// caller must hand out only the part that it has filled.
 pub(super) struct ReadBuffer(Vec<u8>);
 
 impl ReadBuffer {
-    /// Returns a buffer if `len` bytes fit it, and nearly fill it.
+    /// Returns a buffer if `len` bytes fill at least seven eighths of it. A smaller result would
+    /// keep much more memory allocated than it uses.
     pub(super) fn fitting(len: usize) -> Option<Self> {
         if !(SIZE - SIZE / 8..=SIZE).contains(&len) {
             return None;

@@ -54,7 +54,7 @@ impl FileSystem for RealFileSystem {
         let mut entries = Vec::new();
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
-            // Milena creates only UTF-8 names, so this entry is not its own.
+            // Skip names that are not UTF-8, because Milena creates none of them.
             if let Ok(name) = entry.file_name().into_string() {
                 entries.push(DirEntry { name, is_dir: entry.file_type()?.is_dir() });
             }

@@ -134,7 +134,8 @@ impl Log {
         now_ms: i64,
     ) -> Result<Option<LogAppendInfo>> {
         self.check_not_poisoned()?;
-        let batches = parse_batches(records, true)?;
+        let allow_truncated = true;
+        let batches = parse_batches(records, allow_truncated)?;
         let headers: Vec<_> = batches.iter().map(|batch| *batch.header()).collect();
         let Some(first) = headers.first() else { return Ok(None) };
 
@@ -209,8 +210,9 @@ impl Log {
             || self.active.should_roll(&self.roll_params(), size, last, now_ms)
     }
 
-    /// Whether an append up to `end` must be flushed: because of `flush.messages`, or because the
-    /// next recovery may trust a checkpoint that lies beyond the synced records.
+    /// Whether an append up to `end` must be flushed. One reason is `flush.messages`. The other is
+    /// a log that has lost records: if the checkpoint says 100 and the log ends at 80, the next
+    /// recovery may trust everything before 100, so the appends up to there must be synced at once.
     fn needs_flush(&self, end: i64) -> bool {
         let recovery_point = self.flush_state.recovery_point;
         end.saturating_sub(recovery_point) >= self.config.flush_messages
@@ -328,8 +330,9 @@ impl Log {
         self.active.seal()?;
         self.take_snapshot()?;
 
-        // The snapshot has synced the directory, so a power cut cannot keep the marker and lose the
-        // first segment.
+        // Create the start marker after the snapshot, whose write has synced the directory.
+        // Otherwise a power cut could keep the marker but lose the first segment, which would look
+        // like damage.
         self.set_start_marker(
             self.shared.segments().first().map_or(0, |first| first.base_offset()),
         )?;
@@ -432,6 +435,8 @@ impl Log {
     ) -> Result<()> {
         let BatchHeader { producer_id, producer_epoch, attributes, .. } = *batch.header();
 
+        // The verification is stale if the log can no longer tell whether the transaction has ended
+        // since it began: a later marker has expired with its producer, or the log was truncated.
         if let Some(
             TransactionCheck::NoMarkerSince(guard) | TransactionCheck::KnowsMarkersSince(guard),
         ) = check

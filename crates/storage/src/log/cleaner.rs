@@ -5,7 +5,8 @@
 //! records, and merges small ones. It replaces the segments in the log one by one, oldest first.
 //! Records keep their offsets.
 //!
-//! The order matters: after a crash, a value could otherwise remain whose tombstone is gone.
+//! The order matters. If a newer segment were replaced first and a crash followed, a tombstone
+//! could be gone while the value that it deletes still exists in an older segment.
 //!
 //! Tombstones stay for `delete.retention.ms` after the first pass that reads them (KIP-534). Three
 //! kinds of batches stay as headers without records: those with the last sequence number of a
@@ -338,6 +339,7 @@ impl CompactionPass {
             return Ok(CleanedBatch::Unchanged);
         }
 
+        // In a batch with a delete horizon, the base timestamp holds that horizon (KIP-534).
         let tombstones_may_go =
             header.attributes.has_delete_horizon() && self.now_ms >= header.base_timestamp;
         let horizon = self.now_ms.saturating_add(self.config.delete_retention_ms);
@@ -482,8 +484,8 @@ impl CleanedTransactions {
         contains_batch.then_some(*next)
     }
 
-    /// Whether the marker still ends a batch. A batch without records counts, because it opens a
-    /// transaction on a new follower.
+    /// Whether the pass has kept a batch of this marker's transaction. Even a batch without records
+    /// needs its marker, because on a new follower it would open a transaction that never ends.
     pub(super) fn is_marker_needed(&self, marker: &BatchHeader) -> bool {
         self.with_batches.contains(&marker.producer_id)
     }
@@ -493,7 +495,8 @@ impl CleanedTransactions {
     pub(super) fn keep_batch(&mut self, header: &BatchHeader) -> Option<AbortedTxn> {
         if header.attributes.is_control() {
             self.with_batches.remove(&header.producer_id);
-            // An entry without its marker would hide the producer's later transactions.
+            // If the marker's record was removed, drop the index entry too. Consumers would find no
+            // end of the aborted transaction, and would skip the producer's later transactions.
             return self.find_aborted(header).filter(|_| header.record_count > 0);
         }
 

@@ -81,8 +81,9 @@ impl PendingClose {
     pub(crate) fn sync_files(&self) -> Result<()> {
         self.flush.segments.iter().try_for_each(|segment| segment.sync())?;
 
-        // Sync the transaction index. The next open may start at the snapshot, and then does not
-        // rebuild the entries before it.
+        // Sync the active segment's transaction index, even if its batches are durable already. The
+        // next open may start at the producer snapshot, and then does not rebuild the index entries
+        // before that snapshot.
         if !self.flush.has(&self.active) {
             self.active.txn_index.sync()?;
         }
@@ -212,7 +213,8 @@ impl Log {
     /// # Errors
     /// Like [`flush`](Self::flush). The caller must not write the clean shutdown file then.
     pub fn close(&mut self) -> Result<()> {
-        let Some(pending) = self.begin_close(false)? else { return Ok(()) };
+        let is_one_of_many = false;
+        let Some(pending) = self.begin_close(is_one_of_many)? else { return Ok(()) };
         pending.sync_files()?;
         pending.rename_files()?;
         pending.sync_dirs()?;
@@ -369,7 +371,8 @@ impl Log {
     pub(super) fn take_snapshot(&mut self) -> Result<()> {
         let path = segment_file(&self.dir, self.log_end_offset(), SNAPSHOT_SUFFIX);
 
-        // Recovery may start at the snapshot, and then does not rebuild the entries before it.
+        // Sync the transaction index first. Recovery may start at this snapshot, and then does not
+        // rebuild the index entries before it.
         let synced = self.active.txn_index.sync();
         self.poison_on_error(synced)?;
 

@@ -4,9 +4,10 @@
 //! The *start marker* is an empty file whose name has the base offset of the first segment. Without
 //! it, the loss of that segment would look like retention.
 //!
-//! A log gets it with its second segment. It is moved or removed durably before the first segment
-//! is deleted, so no crash leaves it before the first segment. Compaction keeps the base offset of
-//! the first segment.
+//! A log gets its marker when it rolls its second segment. The marker is moved or removed durably
+//! before the first segment is deleted. So after a crash, the marker never has a lower offset than
+//! the first segment unless a segment was really lost. Compaction keeps the base offset of the
+//! first segment.
 //!
 //! A *swap* replaces segments by a rewritten one. After a crash, either the old ones or the new one
 //! exist (Kafka: `LocalLog.replaceSegments`):
@@ -45,7 +46,7 @@ pub(crate) struct DetachedSegment {
     fs: SharedFileSystem,
     dir: PathBuf,
     base_offset: i64,
-    /// Where the start marker still is.
+    /// The offset of the start marker on disk. `remove_files` moves it to `next_base_offset`.
     start_marker: Option<i64>,
     next_base_offset: i64,
     /// The leader epochs, if no flush has written those of this segment.
@@ -176,8 +177,8 @@ impl Log {
             remove_files(&*self.fs, &self.dir, segment.base_offset(), "")?;
         }
 
-        // Empty the file before the new segment exists. After a crash, its last epoch would count
-        // as that of the records before `offset`.
+        // Empty the leader epoch file before the new segment exists. Otherwise, after a crash, the
+        // file's last epoch would be taken for the epoch of the records before `offset`.
         self.shared.leader_epochs.write().clear();
         self.epochs_before(offset).write()?;
 
@@ -193,8 +194,8 @@ impl Log {
 
         self.complete_truncation(offset)?;
 
-        // Sync the directory. An empty log that starts here counts as in sync. Without its
-        // directory, it would start at 0 again.
+        // Make the log's directory durable. An empty log that starts at the leader's offset can
+        // count as in sync. If a power cut removed its directory, it would start at 0 again.
         self.sync_names()
     }
 

@@ -148,8 +148,9 @@ struct FlushState {
     /// All records before this offset are on disk, with their leader epochs, and the indexes of all
     /// segments that end before it.
     recovery_point: i64,
-    /// The recovery point of the checkpoint at the start. It is beyond the end of a log that has
-    /// lost records. The next recovery may trust it, so appends below it are synced at once.
+    /// The recovery point that the checkpoint had when the log was opened. If the log has lost
+    /// records, this lies beyond its end. The next recovery may trust that checkpoint, so appends
+    /// below this offset are synced at once.
     checkpointed_point: i64,
     /// Number of started flushes.
     started: AtomicU64,
@@ -418,9 +419,10 @@ pub(super) struct UnstableTransactions {
 
 #[derive(Debug, Default)]
 struct UnstableOffsets {
-    /// Of open and of unreplicated transactions.
+    /// The first offsets of the open transactions, and of those in `unreplicated`.
     first_offsets: BTreeSet<i64>,
-    /// In the order of their markers.
+    /// The transactions whose marker is not yet below the high watermark, in the order of the
+    /// markers.
     unreplicated: VecDeque<CompletedTxn>,
 }
 

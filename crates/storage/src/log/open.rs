@@ -213,9 +213,9 @@ impl Log {
         // an older one, and the newest is set aside until the scan reaches it.
         let mut start = self.newest_snapshot(&snapshots)?;
         let mut newest = None;
-        let needed =
-            start.state.has_markers().then_some(markers_from).into_iter().chain(damaged_from).min();
-        if let Some(needed) = needed
+        let unreplicated_from = start.state.has_markers().then_some(markers_from);
+        let must_scan_from = [unreplicated_from, damaged_from].into_iter().flatten().min();
+        if let Some(needed) = must_scan_from
             && needed < start.offset
         {
             snapshots.retain(|offset| *offset <= needed);
@@ -235,8 +235,9 @@ impl Log {
                     continue;
                 }
 
-                // The newest snapshot wins: compaction may have removed batches and markers before
-                // it.
+                // When the scan reaches the newest snapshot, continue with that snapshot's state.
+                // The scanned state may be incomplete, because compaction may have removed batches
+                // and markers.
                 if let Some(newest) =
                     newest.take_if(|newest| newest.offset <= batch.header.base_offset)
                 {
@@ -304,8 +305,8 @@ impl Log {
             }
 
             self.fs.remove_file(&path).at(&path)?;
-            // A power cut must not restore the snapshot when the log has other batches before its
-            // offset.
+            // Make the deletion durable. A power cut could otherwise restore the snapshot after the
+            // log has received different batches before its offset.
             self.fs.sync_dir(&self.dir).at(&self.dir)?;
         }
 
@@ -454,7 +455,8 @@ impl LogFiles {
             self.mark_damage(fs, dir, from_offset)?;
         }
 
-        // These indexes may be the only sign of a lost segment, so they go after the marker exists.
+        // These indexes may be the only sign of a lost segment, so delete them only after the
+        // damage marker exists.
         for base in self.indexes_between_segments() {
             let path = segment_file(dir, base, INDEX_SUFFIX);
             fs.remove_file(&path).at(&path)?;
@@ -577,8 +579,9 @@ impl LogFiles {
         let mut damaged_from = None;
         for segment in segments {
             let base = segment.base_offset();
-            // Most segments have no transaction index. But deleting all index files is a common
-            // repair.
+            // Most segments have no transaction index, so a missing one is normal. But operators
+            // often repair a log by deleting all index files. If the offset index is missing too,
+            // the transaction index may therefore have been deleted.
             let is_intact = if self.txn_indexes.contains(&base) {
                 segment.txn_index.load(fs)?
             } else if self.with_aborts.contains(&base) {
@@ -642,8 +645,10 @@ fn open_segments(
         let end = segment.next_offset();
         let overlaps_next = next_base.is_some_and(|next| next < end);
 
-        // The CRC does not cover the base offset. A batch whose offset has grown is the last one
-        // that the recovery accepts. In a compacted log, a gap alone is no sign of that.
+        // The CRC does not cover the base offset, so a batch whose base offset was corrupted
+        // upwards looks valid. It follows a gap, and is the last batch that recovery accepts,
+        // because the next one has a lower offset. In a compacted log gaps are normal, so there the
+        // gap counts as damage only if the segment was cut or overlaps the next one.
         if is_cut || overlaps_next || !is_compacted {
             opened.first_gap = opened.first_gap.or(recovery.gap_before_last);
         }
@@ -706,8 +711,9 @@ fn lacks_leader_epochs(epochs: &LeaderEpochFileCache, options: &LogOptions) -> b
         return false;
     }
 
-    // The entry of an emptied log does not cover the deleted records that have returned because
-    // their log start offset was lost.
+    // The file may hold only the entry of an emptied log, which starts at or after the recovery
+    // point. If a crash has lost the log start offset, the deleted records are visible again, and
+    // that entry does not cover them.
     let is_after_records =
         |first: &EpochEntry| (1..=first.start_offset).contains(&options.recovery_point);
     epochs.entries().first().is_none_or(is_after_records)
@@ -758,8 +764,9 @@ fn check_and_load(
     clean_shutdown: bool,
     index_interval_bytes: u64,
 ) -> Result<bool> {
+    let checks_all_entries = !clean_shutdown;
     match segment
-        .sanity_check(!clean_shutdown)
+        .sanity_check(checks_all_entries)
         .and_then(|()| segment.load_indexed(index_interval_bytes))
     {
         Ok(()) => Ok(true),

@@ -193,9 +193,9 @@ impl LogView {
     /// The aborted transactions that overlap the offsets `from..to`, in the order of their abort
     /// markers. Does not wait for the disk.
     ///
-    /// Kafka returns them in this order too, so a client must sort them by their first offsets. If
-    /// this log did that, a client that forgets it would pass its tests here, and show aborted
-    /// records on Kafka.
+    /// Kafka returns them in this order too, so a client must sort them by their first offsets.
+    /// They are deliberately not sorted here. Otherwise a client that forgets to sort would pass
+    /// its tests against Milena, and then show aborted records with Kafka.
     #[must_use]
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
         let mut found = Vec::new();
@@ -208,6 +208,8 @@ impl LogView {
                 if entry.first_offset < to {
                     found.push(*entry);
                 }
+                // No transaction that ends later has started before `to`, so the search is
+                // complete.
                 if entry.last_stable_offset >= to {
                     break 'segments;
                 }

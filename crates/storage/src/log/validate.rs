@@ -90,8 +90,8 @@ impl ValidatedRecords {
     /// Like [`new`](Self::new), but its time is bounded by the size of `records`, and it waits for
     /// no lock.
     ///
-    /// Returns `None` if the records are invalid, or compressed too well for that.
-    /// [`new`](Self::new) then decides.
+    /// Returns `None` if the records are invalid, or if a batch decompresses to more than 16 times
+    /// its size. The caller must then use [`new`](Self::new), which gives the final result.
     #[must_use]
     pub fn at_once(records: Bytes, origin: AppendOrigin) -> Option<Self> {
         let limit = |batch: &RecordBatch| batch.bytes().len().saturating_mul(FAST_VALIDATION_RATIO);
@@ -103,7 +103,8 @@ impl ValidatedRecords {
         origin: AppendOrigin,
         read_records: impl Fn(&RecordBatch) -> std::result::Result<RecordsInfo, RecordsError>,
     ) -> Result<Self> {
-        let mut batches = parse_batches(records, false)?;
+        let allow_truncated = false;
+        let mut batches = parse_batches(records, allow_truncated)?;
         if batches.is_empty() {
             return invalid("no batch");
         }
@@ -202,7 +203,8 @@ impl ValidatedRecords {
 
     /// Checks the limits in the topic's settings.
     pub(super) fn check_config(&self, config: &LogConfig, now_ms: i64) -> Result<()> {
-        // A refused marker would keep its transaction open forever.
+        // Transaction markers are exempt, because a refused marker would keep its transaction open
+        // forever.
         if self.batches.iter().all(RecordBatch::is_control) {
             return Ok(());
         }
@@ -330,6 +332,7 @@ pub enum TransactionCheck {
     /// version 2).
     KnowsMarkersSince(VerificationGuard),
     /// The marker has a higher epoch than the transaction that it ends (transaction version 2).
-    /// Otherwise it is a late copy.
+    /// A marker with the same epoch is a delayed duplicate of the previous transaction's marker,
+    /// and must not end the open transaction.
     MarkerBumpsEpoch,
 }

@@ -52,18 +52,23 @@ impl LogManager {
         // Keep the lock until the end, so that two callers do not create the same log.
         let mut topic_ids = self.topic_ids.lock();
 
-        let is_new = |name: &TopicPartition| self.get(name).is_none() && check_name(name).is_ok();
-        let new = wanted.iter().filter(|(name, _)| is_new(name));
-        let new: Vec<_> =
-            new.filter_map(|(name, new)| Some((name.clone(), new.topic_id?))).collect();
-        let prepared =
-            self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new));
+        let mut new_ids = Vec::new();
+        for (name, options) in &wanted {
+            let is_new = self.get(name).is_none() && check_name(name).is_ok();
+            if is_new && let Some(topic_id) = options.topic_id {
+                new_ids.push((name.clone(), topic_id));
+            }
+        }
 
+        let prepared =
+            self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new_ids));
+
+        // Each result keeps its own error, so that one failed log does not stop the others.
         let open = |(name, new): (TopicPartition, NewLog)| {
             let opened = prepared.clone().and_then(|()| self.get_or_open(&name, new, now_ms));
             Ok((name, opened))
         };
-        let threads = self.options.recovery_threads.min(new.len() / LOGS_PER_THREAD);
+        let threads = self.options.recovery_threads.min(new_ids.len() / LOGS_PER_THREAD);
         let opened: BTreeMap<_, _> = in_parallel(wanted.into_iter().collect(), threads, open)
             .into_iter()
             .flatten()

@@ -24,7 +24,7 @@ struct ClosingLog {
 struct FirstError(Mutex<Result<()>>);
 
 impl FirstError {
-    /// Runs `work` for all logs, and returns its results without the errors.
+    /// Runs `work` for all logs, and returns the successful results. The first error is stored.
     fn each<T: Send, V: Send>(
         &self,
         logs: Vec<T>,
@@ -36,6 +36,7 @@ impl FirstError {
             *first = first.clone().and(Err(error));
         };
         let done = in_parallel(logs, threads, |log| Ok(work(log).map_err(keep_error).ok()));
+        // The closure never fails. So unwrap its `Ok`, and then skip the logs without a result.
         done.into_iter().flatten().flatten().collect()
     }
 }
@@ -76,8 +77,8 @@ impl LogManager {
         });
         let (sizes, closing): (Vec<_>, Vec<_>) = begun.into_iter().unzip();
 
-        // The new files must be durable before they get their names, and the names need a sync of
-        // their own.
+        // First sync the staged files, then rename them, and then sync the directories. In another
+        // order, a power cut could leave an incomplete file under its final name.
         let closing = self.sync_all(
             closing.into_iter().flatten().collect(),
             PendingClose::sync_files,

@@ -85,6 +85,7 @@ impl TopicIdJournal {
     /// Removes deleted logs. Rewrites the file only if there are many.
     pub(super) fn retain(&mut self, exists: impl Fn(&TopicPartition) -> bool) {
         self.ids.retain(|name, _| exists(name));
+        // Each append also writes an empty line, so a live log can account for two lines.
         if self.lines <= 2 * self.ids.len() + MAX_STALE_LINES {
             return;
         }

@@ -25,8 +25,8 @@ pub(crate) const INDEX_SUFFIX: &str = "index";
 const TIME_INDEX_SUFFIX: &str = "timeindex";
 /// `.txnindex`: aborted transactions.
 pub(crate) const TXN_INDEX_SUFFIX: &str = "txnindex";
-/// `.hasaborts`: the number of entries of the `.txnindex`. Most segments have no such index, so its
-/// loss would not show otherwise.
+/// `.hasaborts`: the number of entries of the `.txnindex`. Most segments have no `.txnindex`, so
+/// without this file a lost one would go unnoticed.
 pub(crate) const HAS_ABORTS_SUFFIX: &str = "hasaborts";
 /// All files of a segment except the batches.
 pub(crate) const INDEXES: [&str; 4] =
@@ -308,8 +308,9 @@ impl LogSegment {
 
         let WholeBatches { size: kept, next_offset } = whole_batches(&bytes, end_offset);
 
-        // A slice keeps the whole buffer in memory, which may contain much of a large batch after a
-        // small one. So copy small results.
+        // A slice keeps the whole buffer in memory. If a small batch is followed by part of a large
+        // one, most of the buffer is unused. So copy a result that fills less than three quarters
+        // of it.
         let is_small = kept < len - len / 4;
         let records =
             if is_small { Bytes::copy_from_slice(&bytes[..kept]) } else { bytes.slice(..kept) };
@@ -446,7 +447,8 @@ impl LogSegment {
     }
 }
 
-/// Whether a record has the timestamp of the batch. Compaction may have removed all records.
+/// Whether the batch's largest timestamp belongs to a record. It does not if compaction has removed
+/// all records.
 fn has_timestamp(header: &BatchHeader) -> bool {
     header.record_count > 0
 }

@@ -12,14 +12,14 @@ use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{File, FileSystem, OpenMode, read_exact_len};
 
 impl LogSegment {
-    /// Checks whether the indexes can belong to this segment. Without `all`, checks only their last
-    /// entries.
-    pub(crate) fn sanity_check(&self, all: bool) -> Result<()> {
-        // The end offset of the segment is unknown here. Checking positions and order is
-        // sufficient.
+    /// Checks whether the indexes can belong to this segment. Without `checks_all_entries`, checks
+    /// only their last entries.
+    pub(crate) fn sanity_check(&self, checks_all_entries: bool) -> Result<()> {
+        // The end offset of the segment is unknown here, so accept any relative offset that is not
+        // negative. Checking positions and order is sufficient.
         let limit = i64::from(i32::MAX) + 1;
-        self.offset_index.sanity_check(limit, all)?;
-        self.time_index.sanity_check(limit, all)?;
+        self.offset_index.sanity_check(limit, checks_all_entries)?;
+        self.time_index.sanity_check(limit, checks_all_entries)?;
 
         let beyond =
             |position: i32| u64::try_from(position).is_ok_and(|position| position >= self.size());
@@ -55,7 +55,7 @@ impl LogSegment {
             .unwrap_or(0);
 
         // The scan below starts at the last index entry, so the first batch needs a read of its
-        // own.
+        // own. The smallest window reads only its header.
         if start > 0 {
             let mut first = BatchScanner::new(&*self.file, &self.path, 0, size).with_window(0);
             progress.first_timestamp =

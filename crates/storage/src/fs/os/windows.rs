@@ -18,8 +18,8 @@ const RENAME_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// A file inherits the permissions of its directory.
 pub(crate) fn restrict_to_owner(_options: &mut OpenOptions, _path: &Path) {}
 
-/// Waits while a sync or a virus scanner keeps a file open. An error would mark the whole log
-/// directory as failed.
+/// Renames, and retries while a sync or a virus scanner keeps a file open. Returning that error at
+/// once would mark the whole log directory as failed.
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     for _ in 0..RENAME_RETRIES {
         match fs::rename(from, to) {
@@ -32,7 +32,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
 }
 
-/// The standard library cannot read the number of links on Windows.
+/// Always false, because the standard library cannot read the number of links on Windows.
 pub(crate) fn is_deleted(_file: &File) -> bool {
     false
 }
