@@ -1,5 +1,6 @@
-# Runs each long check that fits into a job, with new seeds. The benchmarks are missing, because they need a quiet machine.
-# `cargo xtask qualify --list` describes the steps, and CONTRIBUTING.md says whether this workflow has run.
+# Runs each long check that fits into a job, with new seeds. The benchmarks are missing, because
+# they need a quiet machine. `cargo xtask qualify --list` describes the steps, and CONTRIBUTING.md
+# says whether this workflow has run.
 name: nightly
 
 on:
@@ -44,7 +45,8 @@ jobs:
           - deny
     name: ${{ matrix.step }}
     runs-on: ubuntu-24.04
-    # GitHub ends a job after six hours. The step has a shorter timeout, so that its logs are still uploaded.
+    # GitHub ends a job after six hours. The step has a shorter timeout, so that its logs are still
+    # uploaded.
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5

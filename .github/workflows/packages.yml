@@ -1,5 +1,5 @@
-# Builds the command and its packages on each system's own runner, and tests them there. It publishes nothing.
-# docs/platforms.md says whether it has run.
+# Builds the command and its packages on each system's own runner, and tests them there. It
+# publishes nothing. docs/platforms.md says whether it has run.
 name: packages
 
 on:
@@ -61,7 +61,8 @@ jobs:
           path: target/packages
           if-no-files-found: error
 
-  # The main packages for the JVM and Node depend on the platforms that lie beside them, so they are built again when all are there.
+  # The main packages for the JVM and Node depend on the platforms that lie beside them, so they are
+  # built again when all are there.
   all-platforms:
     needs: packages
     runs-on: ubuntu-24.04

@@ -1,4 +1,5 @@
-# Runs both tiers of tests on Linux, and the first tier on macOS and Windows. CONTRIBUTING.md says whether it has run.
+# Runs both tiers of tests on Linux, and the first tier on macOS and Windows. CONTRIBUTING.md says
+# whether it has run.
 name: tests
 
 on:
@@ -9,7 +10,8 @@ on:
 permissions:
   contents: read
 
-# A newer commit makes the run of its predecessor unnecessary, except on the main branch, where each commit needs a result.
+# A newer commit makes the run of its predecessor unnecessary, except on the main branch, where each
+# commit needs a result.
 concurrency:
   group: tests-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
   cancel-in-progress: true
