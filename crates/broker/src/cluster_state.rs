@@ -118,8 +118,8 @@ pub struct PartitionRegistration {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removing_replicas: Vec<i32>,
     /// The eligible leader replicas (KIP-966): they have left the ISR, but the high watermark has
-    /// not advanced since, so they still have all committed records. Only the controller uses `elr`
-    /// and `last_known_elr`, so a change of these lists needs no new epoch.
+    /// not advanced since, so they still have all committed records. No broker's role depends on
+    /// `elr` or `last_known_elr`, so a change of these lists needs no new epoch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
     /// The replicas that would be in `isr` or `elr`, but may have lost records.

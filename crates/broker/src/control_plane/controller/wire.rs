@@ -86,7 +86,7 @@ pub(crate) fn leader_and_isr(request: LeaderAndIsrRequest) -> (ControlStamp, Lea
         partition_epoch: state.partition_epoch,
         adding_replicas: state.adding_replicas,
         removing_replicas: state.removing_replicas,
-        // The ELRs are not sent, because only the controller uses them.
+        // The ELRs are not sent, because a replica does not need them for its role.
         elr: Vec::new(),
         last_known_elr: Vec::new(),
     };

@@ -72,7 +72,7 @@ impl AcknowledgedRanges {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
 
-            // A session can never hold more locks than this, so some of these records are not
+            // A share partition never has more locks than this, so some of these records are not
             // locked.
             total += last - first + 1;
             if total > MAX_LOCKS {

@@ -155,7 +155,8 @@ async fn send_to_leader(
 }
 
 /// Appends a marker to partitions that this broker leads, and waits for its replication. `sender`
-/// is the client id of the coordinator's broker, or `None` if the coordinator is on this broker.
+/// is the client id of the coordinator's broker. It is `None` if the coordinator is on this broker,
+/// or if an admin client has sent the marker.
 pub(crate) async fn write_markers(
     broker: &BrokerContext,
     marker: TxnMarker,
