@@ -38,7 +38,8 @@ const INTERNAL_REPLICATION_FACTORS: [&str; 3] = [
     "share.coordinator.state.topic.replication.factor",
 ];
 
-/// Supplies the default of each broker setting. As in Kafka, the default of node.id is −1.
+/// Supplies the default of each broker setting. Its node.id is −1, which no broker has, so that a
+/// broker's id is never reported as a default.
 static DEFAULTS: LazyLock<BrokerConfig> =
     LazyLock::new(|| BrokerConfig { node_id: -1, ..BrokerConfig::new("") });
 

@@ -700,7 +700,7 @@ impl FetchParams {
             log.read(requested.fetch_offset, reservation.bytes(), bound, may_exceed_limit)?;
 
         // The first batch is larger than the reservation, so reserve its full size and read again.
-        // If that memory is not free, `read` waits for it and repeats the whole read.
+        // If that memory is not free, `Self::read` waits for it and repeats the whole read.
         if is_first && read.first_batch_bytes > reservation.bytes() {
             let first_batch_bytes_needed = read.first_batch_bytes;
             drop(reservation);

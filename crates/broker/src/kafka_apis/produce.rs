@@ -600,7 +600,7 @@ fn only_batch_header(records: &Bytes) -> Result<BatchHeader, AppendRejection> {
     let code = ErrorCode::INVALID_RECORD;
     match BatchHeader::parse(records) {
         Ok(header) if header.size_in_bytes() == records.len() => Ok(header),
-        // Trailing bytes are tolerated if they do not make up a second batch.
+        // Trailing bytes are tolerated only if they parse as an incomplete second batch.
         Ok(header) if RecordBatches::new(records.clone()).take(2).count() == 1 => Ok(header),
         Ok(_) => {
             Err(AppendRejection::new(code, "A partition needs exactly one complete record batch."))

@@ -29,7 +29,7 @@ const RELOAD_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The errors with which the log refuses a transactional write because of its producer's epoch or
-/// state. They are passed on to the client unchanged.
+/// state. Unlike other refusals, they are not mapped to a coordinator error.
 const TRANSACTION_ERRORS: [ErrorCode; 3] = [
     ErrorCode::INVALID_PRODUCER_EPOCH,
     ErrorCode::INVALID_TXN_STATE,
