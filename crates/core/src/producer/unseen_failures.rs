@@ -63,7 +63,6 @@ pub(crate) struct UnseenFailures {
     /// Whether `topics` has entries. It lets the driver skip the lock in most turns.
     has_topics: AtomicBool,
     /// The unread records. This number is exact.
-    /// is exact.
     unread: Mutex<Option<Undelivered>>,
 }
 

@@ -276,8 +276,9 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
             self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
 
-        // A commit was rejected for its member id or epoch. Only the response to a heartbeat shows
-        // whether the member is really fenced, so send one at once (behaviour field_36).
+        // The coordinator has refused a commit or an offset fetch, perhaps because the member is
+        // fenced. Only the response to a heartbeat shows that, so send one at once (behaviour
+        // field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
         }
