@@ -19,7 +19,7 @@ use super::supervisor::Phase;
 /// error after its restart.
 const MIN_BROKEN_TIME: Duration = Duration::from_secs(3);
 /// When the dependency has been broken, a burst of the input arrives at once: its total divided by
-/// this number.
+/// this number, or the lines of the tail if those are more.
 const BURST_DIVISOR: usize = 10;
 /// A broken dependency may also make `--observe` hang, which must not prolong the fault.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);

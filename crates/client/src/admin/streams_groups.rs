@@ -102,7 +102,6 @@ impl Admin {
 fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemError> {
     ItemError::check(group.error_code, group.error_message)?;
 
-    // A group may have no topology, and a topology may have no list of subtopologies.
     let (topology_epoch, parts) = match group.topology {
         Some(topology) => (Some(topology.epoch), topology.subtopologies.unwrap_or_default()),
         None => (None, Vec::new()),

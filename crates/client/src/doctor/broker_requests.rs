@@ -149,7 +149,7 @@ async fn group_details<C: Connector>(
             has_consumer_protocol = supports_consumer_protocol(probe, id).await;
         }
         // A JoinGroup can turn an empty group of another kind into a classic group. The doctor must
-        // change nothing, so it tries to join only classic and absent groups.
+        // change nothing, so such a group gets no trial join.
         (
             GroupProtocol::Classic,
             Coordination::NotCoordinator

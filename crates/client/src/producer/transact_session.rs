@@ -133,8 +133,9 @@ impl TransactSession {
                 return Err(error);
             }
 
-            // With auto.offset.reset=latest, the start offset of a new partition must be committed
-            // even if no record arrives. So the poll is interrupted for that, with the result None.
+            // The start offset of a new partition must be committed, and the offsets of quiet
+            // partitions renewed, even if no record arrives. So the poll is interrupted for that,
+            // with the result None.
             let polled = {
                 let mut poll = pin!(self.consumer.poll_batches());
                 poll_fn(|cx| match poll.as_mut().poll(cx) {

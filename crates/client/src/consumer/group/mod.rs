@@ -228,8 +228,8 @@ impl GroupConsumer {
         Ok(())
     }
 
-    /// Ends the subscription or the assignment. The records of the last poll do not count as
-    /// handled, so no commit covers them.
+    /// Ends the subscription or the assignment. Gives up the unhandled records of the last poll, so
+    /// that no commit covers them.
     fn end_source(&mut self) {
         self.control.handle.take_back_last_poll();
         match std::mem::replace(&mut self.source, PartitionSource::None) {
