@@ -87,7 +87,7 @@ impl NativeClientConfig {
         let location = self.given(&format!("{prefix}.location"));
         match (text, location) {
             (Some(text), _) => Ok(Some(text.to_owned())),
-            // In librdkafka, `probe` is not a path: it selects the system's certificates.
+            // For the location of CAs, librdkafka takes `probe` to mean the system's certificates.
             (None, None | Some("probe")) => Ok(None),
             (None, Some(path)) => read_pem(path.as_ref()).map(Some).map_err(|error| {
                 KafkaError::creation(format!("{prefix}.location failed: {path}: {error}"))

@@ -32,7 +32,7 @@ impl RetainedRecord {
     /// Copies a record into `block`, an allocation that the records of one queue share.
     ///
     /// If the block is full, the new one has room for as many records of this size as are `queued`,
-    /// up to [`BLOCK_MAX`]. So a busy queue allocates rarely, and a quiet one wastes no memory.
+    /// up to [`BLOCK_MAX`] bytes. So a busy queue allocates rarely, and a quiet one stays small.
     pub(super) fn new(
         record: &Record<'_>,
         headers: Option<OwnedHeaders>,
