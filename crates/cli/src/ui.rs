@@ -35,7 +35,7 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     let is_secured = global.settings.is_secured()
         || args.properties.properties.iter().any(Property::is_secure_protocol);
     // The page of a data directory can write records and cause faults, usually as the super user,
-    // so its token cannot be turned off.
+    // so a secured one must keep its token.
     if args.no_token && global.bootstrap().is_none() {
         return Err(usage_error("--no-token is only for the cluster of -b or -F: omit it"));
     }
