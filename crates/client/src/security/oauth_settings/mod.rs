@@ -61,9 +61,10 @@ pub(super) fn provider(
             "OAUTHBEARER needs {ENDPOINT_URL}: the URL of a token endpoint, or `file:PATH` for a \
              file with a token"
         );
-        let advice = "Or use `Sasl::oauthbearer`. Unsecured tokens come only from \
-            `Token::unsecured_for_tests`.";
-        return Err(SecurityError::new(text).with_api_advice(advice));
+        return Err(SecurityError::new(text).with_api_advice(
+            "Or use `Sasl::oauthbearer`. Unsecured tokens come only from \
+             `Token::unsecured_for_tests`.",
+        ));
     };
 
     #[cfg(feature = "oidc")]
