@@ -91,7 +91,8 @@ pub use faults::{FaultGuard, Intercept, InterceptAction};
 /// The parts of a [`BrokerConfig`]. Most settings can also be changed by their Kafka names, with
 /// [`BrokerConfig::set`].
 pub mod config {
-    pub use milena_storage::{FsyncPolicy, LogConfig};
+    pub use milena_protocol::records::{Compression, TimestampType};
+    pub use milena_storage::{CleanupPolicy, FsyncPolicy, LogConfig};
 
     pub use crate::configs::{
         AuthorizerConfig, BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig,
@@ -102,7 +103,6 @@ pub mod config {
 
 /// Finding the broker that another process runs on a data directory.
 pub mod discovery {
-
     pub use crate::broker::StartedOrJoined;
     pub use crate::node::{DataDirState, RunningBroker, running};
 }
@@ -111,7 +111,6 @@ pub mod discovery {
 /// part of the stable API.
 #[doc(hidden)]
 pub mod internal {
-
     pub use crate::cluster::scenario::supervision::{
         ClientTraffic, ExpiredSessions, Program, ReadHistory,
     };
@@ -133,15 +132,19 @@ pub mod protocol {
     pub use milena_protocol::{ApiKey, ErrorCode};
 }
 
+/// The headers of a [`StoredRecord`]. The client exports the same types.
+pub mod record {
+    pub use milena_protocol::records::{Header, HeaderIter, HeaderKey, Headers, RecordHeader};
+}
+
 /// Certificates and client settings for tests with TLS and SASL.
 pub mod security {
-    pub use milena_security::ClientProperties;
+    pub use milena_security::{ClientProperties, Result, Secret, SecurityError};
     pub use milena_server_security::{CertificateAuthority, IssuedCertificate};
 }
 
 /// The current state of the brokers, clients and groups of an [`EmbeddedCluster`].
 pub mod status {
-
     pub use crate::cluster::{
         BrokerState, BrokerStatus, GroupMemberStatus, GroupOffset, GroupStatus,
     };
@@ -152,6 +155,7 @@ pub mod status {
 pub mod telemetry {
     pub use milena_metrics::otlp::PayloadError;
     pub use milena_metrics::{Metric, MetricKind, MetricLabels, Metrics};
+    pub use milena_protocol::Uuid;
 
     pub use crate::configs::{ClientTelemetry, TelemetryReceiver};
 }

@@ -152,11 +152,14 @@ const RATIO: Custom<f64> = Custom {
     expected: "a number from 0 to 1",
 };
 
+// `milena-broker` exports this type as a part of its stable API. The hidden methods are exempt,
+// because they return an error that it does not export. Its users have `BrokerConfig::set`.
 impl LogConfig {
     /// The defaults, overridden by `pairs`. The last value of a key wins.
     ///
     /// # Errors
     /// [`StorageError::InvalidConfig`] with the key, the value and the allowed values.
+    #[doc(hidden)]
     pub fn from_pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self> {
         let mut config = Self::default();
         for (key, value) in pairs {
@@ -169,6 +172,7 @@ impl LogConfig {
     ///
     /// # Errors
     /// Like [`from_pairs`](Self::from_pairs).
+    #[doc(hidden)]
     pub fn set(&mut self, key: &str, value: &str) -> Result<()> {
         let expected = match self.set_value(key, value) {
             Some(Ok(())) => return Ok(()),

@@ -15,6 +15,8 @@ use crate::source;
 
 /// Other crates that may appear in signatures.
 const VISIBLE_CRATES: [&str; 5] = ["std", "core", "alloc", "bytes", "futures_core"];
+/// A broker runs on the caller's runtime, and its test certificates wipe their keys.
+const VISIBLE_IN_BROKER: [&str; 2] = ["tokio", "zeroize"];
 
 /// The bound of the intercepts that take a generated message. Their documentation says that they
 /// are not stable.
@@ -38,7 +40,12 @@ pub(crate) fn run() -> Result<()> {
         );
 
         let exported = api.exports.iter().map(|export| &export.definition).collect();
-        let mut check = Check { api: &api, exported, faults: BTreeSet::new() };
+        let mut visible_crates = VISIBLE_CRATES.to_vec();
+        if package == "milena-broker" {
+            visible_crates.extend(VISIBLE_IN_BROKER);
+        }
+
+        let mut check = Check { api: &api, visible_crates, exported, faults: BTreeSet::new() };
         for export in &api.exports {
             let Definition { crate_name, id } = &export.definition;
             check.visit(&api.crates[crate_name], *id, &export.path);
@@ -55,6 +62,7 @@ pub(crate) fn run() -> Result<()> {
 
 struct Check<'a> {
     api: &'a Api,
+    visible_crates: Vec<&'static str>,
     exported: BTreeSet<&'a Definition>,
     faults: BTreeSet<String>,
 }
@@ -76,7 +84,7 @@ impl Check<'_> {
 
         for path in named_types(inner).into_iter().filter_map(|id| defining.path(id)) {
             let name = path.join("::");
-            if !VISIBLE_CRATES.contains(&path[0].as_str())
+            if !self.visible_crates.contains(&path[0].as_str())
                 && name != EXEMPT
                 && !self.is_exported(&path)
             {

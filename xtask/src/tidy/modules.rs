@@ -31,7 +31,7 @@ const ORDER: [(&str, &str); 2] = [
         "broker",
         "os error principal tasks faults metadata_cache cluster_state configs metrics network \
          authorizer replica_manager control_plane coordinator node kafka_apis broker simulation \
-         cluster config discovery internal security status telemetry",
+         cluster config discovery internal protocol record security status telemetry",
     ),
 ];
 

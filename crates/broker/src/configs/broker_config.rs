@@ -51,7 +51,9 @@ settings! {
     fields {
         /// `log.dirs`: the only data directory. Created if it does not exist.
         pub data_dir: PathBuf = PathBuf::new(),
-        /// The file system of `data_dir`: the disk, memory, or a disk with faults.
+        /// The file system of `data_dir`: the disk, memory, or a disk with faults. It is not a part
+        /// of the stable API, because its type belongs to an internal crate.
+        #[doc(hidden)]
         pub file_system: SharedFileSystem = RealFileSystem::shared(),
         /// Limit for open log files. Files above it are closed, and opened again when they are
         /// used, so a broker can have more partitions than that. `None`: about a quarter of the
