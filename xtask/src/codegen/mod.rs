@@ -240,13 +240,20 @@ fn format(
         std::fs::write(&path, text)?;
         paths.push(path);
     }
-    let status = Command::new("rustfmt")
-        .args(["--edition", "2024", "--config-path"])
-        .arg(root.join("rustfmt.toml"))
-        .args(&paths)
-        .status()
-        .context("cannot run rustfmt")?;
-    ensure!(status.success(), "rustfmt rejects the generated code in {}", copy.display());
+
+    // rustfmt leaves an expression as it is if one of its strings does not fit on a line, and the
+    // names of some fields are that long. A first pass with wider lines gives those a layout too.
+    for overrides in [&["--config", "max_width=110"][..], &[]] {
+        let status = Command::new("rustfmt")
+            .args(["--edition", "2024", "--config-path"])
+            .arg(root.join("rustfmt.toml"))
+            .args(overrides)
+            .args(&paths)
+            .status()
+            .context("cannot run rustfmt")?;
+        ensure!(status.success(), "rustfmt rejects the generated code in {}", copy.display());
+    }
+
     files.keys().map(|name| Ok((name.clone(), std::fs::read_to_string(copy.join(name))?))).collect()
 }
 
