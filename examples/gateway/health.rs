@@ -18,9 +18,11 @@ use crate::probe::ReadinessProbe;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the probes report. The three facts are independent of each other.
+/// What the probes report. These facts are independent of each other.
 pub(crate) struct Health {
     is_kafka_available: AtomicBool,
+    /// Whether a broker has answered for a record since the last check.
+    has_recent_response: AtomicBool,
     has_fatal_error: AtomicBool,
     is_shutting_down: AtomicBool,
 }
@@ -30,9 +32,15 @@ impl Health {
     pub(crate) fn new() -> Self {
         Self {
             is_kafka_available: AtomicBool::new(false),
+            has_recent_response: AtomicBool::new(false),
             has_fatal_error: AtomicBool::new(false),
             is_shutting_down: AtomicBool::new(false),
         }
+    }
+
+    /// Notes that a broker has written a record, or has refused it through its caller's fault.
+    pub(crate) fn report_response(&self) {
+        self.has_recent_response.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn report_fatal_error(&self) {
@@ -47,13 +55,20 @@ impl Health {
     pub(crate) async fn watch_kafka(self: Arc<Self>, mut probe: ReadinessProbe) {
         loop {
             let result = probe.check(CHECK_TIMEOUT).await;
-            self.is_kafka_available.store(result.is_ok(), Ordering::Relaxed);
+            self.finish_check(result.is_ok());
             if let Err(error) = result {
-                tracing::warn!("the gateway is not ready: {error}");
+                tracing::warn!("the check of Kafka has failed: {error}");
             }
 
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
+    }
+
+    /// The check also fails if any record has failed. Without the exception for a recent response,
+    /// one caller who keeps sending oversized records would take every instance out of service.
+    fn finish_check(&self, has_passed: bool) {
+        let has_recent_response = self.has_recent_response.swap(false, Ordering::Relaxed);
+        self.is_kafka_available.store(has_passed || has_recent_response, Ordering::Relaxed);
     }
 }
 
@@ -79,4 +94,21 @@ async fn readiness(State(health): State<Arc<Health>>) -> (StatusCode, &'static s
         return (StatusCode::OK, "ready\n");
     };
     (StatusCode::SERVICE_UNAVAILABLE, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn response_of_a_broker_outweighs_only_one_failed_check() {
+        let health = Arc::new(Health::new());
+
+        health.report_response();
+        health.finish_check(false);
+        assert_eq!(readiness(State(Arc::clone(&health))).await.0, StatusCode::OK);
+
+        health.finish_check(false);
+        assert_eq!(readiness(State(health)).await.0, StatusCode::SERVICE_UNAVAILABLE);
+    }
 }

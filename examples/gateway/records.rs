@@ -81,6 +81,7 @@ async fn write_record(
     let record = Record::to(&gateway.topic).maybe_key(parameters.key.as_ref()).value(&body);
     match gateway.producer.send_and_wait(record).await {
         Ok(placed) => {
+            gateway.health.report_response();
             let written = json!({
                 "outcome": "written",
                 "partition": placed.partition,
@@ -93,6 +94,8 @@ async fn write_record(
             tracing::warn!("cannot deliver a record: {error}");
             if error.is_fatal() {
                 gateway.health.report_fatal_error();
+            } else if error.kind() == ErrorKind::RecordTooLarge {
+                gateway.health.report_response();
             }
             response_for(&error)
         }
