@@ -1,4 +1,5 @@
-//! `POST /records?key=KEY`: writes the body as the value of a record. The key is optional.
+//! `POST /records?key=KEY`: writes the body as the value of a record. The key is optional, and must
+//! be UTF-8.
 //!
 //! | status | `outcome` | what the caller can do |
 //! |---|---|---|
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
+use axum::extract::rejection::QueryRejection;
 use axum::extract::{DefaultBodyLimit, FromRequest, Query, Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -61,9 +63,19 @@ pub(crate) fn routes(
 
 async fn write_record(
     State(gateway): State<Arc<Gateway>>,
-    Query(parameters): Query<Parameters>,
+    query: Result<Query<Parameters>, QueryRejection>,
     request: Request,
 ) -> Response {
+    let key = match query {
+        Ok(Query(parameters)) => parameters.key,
+        Err(rejection) => return not_written(rejection.status(), rejection.body_text()),
+    };
+
+    // The parser of the query replaces invalid bytes, which would merge different keys into one.
+    if key.as_ref().is_some_and(|key| key.contains(char::REPLACEMENT_CHARACTER)) {
+        return not_written(StatusCode::BAD_REQUEST, "the key must be UTF-8, without U+FFFD");
+    }
+
     // Waiting for a permit would be a queue without a limit, so the request is refused instead.
     // This comes before the body is read, so that only admitted requests hold a body in memory.
     let Ok(_permit) = gateway.in_flight.try_acquire() else {
@@ -78,7 +90,7 @@ async fn write_record(
 
     // This call has no timeout of ours, because cancelling it would not take the record back. The
     // producer ends it after `delivery.timeout.ms`, and knows whether a broker may have the record.
-    let record = Record::to(&gateway.topic).maybe_key(parameters.key.as_ref()).value(&body);
+    let record = Record::to(&gateway.topic).maybe_key(key.as_ref()).value(&body);
     match gateway.producer.send_and_wait(record).await {
         Ok(placed) => {
             gateway.health.report_response();

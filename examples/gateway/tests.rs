@@ -166,6 +166,18 @@ async fn accepted_record_is_in_the_topic_at_the_reported_offset() -> TestResult 
 }
 
 #[tokio::test]
+async fn invalid_or_repeated_key_is_refused() -> TestResult {
+    let fixture = Fixture::start(|_| {}).await?;
+
+    for query in ["key=%FF%01", "key=a&key=b"] {
+        let reply = exchange(fixture.requests, &format!("POST /records?{query}"), "tea").await?;
+        reply.assert_outcome(400, "not-written");
+    }
+    assert!(fixture.values().await?.is_empty());
+    Ok(())
+}
+
+#[tokio::test]
 async fn body_above_the_limit_is_refused() -> TestResult {
     let fixture = Fixture::start(|_| {}).await?;
     let largest = "x".repeat(MAX_BODY_BYTES);
