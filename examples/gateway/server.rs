@@ -2,6 +2,9 @@
 //!
 //! `axum::serve` would be shorter, but it accepts any number of connections, so their buffers would
 //! have no limit. That is why this module uses hyper directly.
+//!
+//! The limits bound the memory, but they are not fair: one caller can occupy all connections of a
+//! port until they time out. Put a proxy in front of the gateway if callers are not trusted.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -22,6 +25,11 @@ const MAX_CONNECTIONS: usize = 512;
 const MAX_BUFFER_BYTES: usize = 16 * 1024;
 /// Also closes a connection that has been idle for this long.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// An older connection is closed after its current request. hyper has no timeout for writing, so a
+/// caller who never reads the responses would otherwise keep a connection for ever.
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(60);
+/// How long that last request may take. It is longer than the delivery timeout.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The open connections of a server that no longer accepts new ones.
@@ -87,9 +95,13 @@ async fn serve_connection(socket: TcpStream, routes: Router, mut draining: watch
 
     let result = tokio::select! {
         result = connection.as_mut() => result,
-        _ = draining.changed() => {
+        _ = timeout(MAX_CONNECTION_AGE, draining.changed()) => {
             connection.as_mut().graceful_shutdown();
-            connection.await
+            let Ok(result) = timeout(LAST_REQUEST_TIMEOUT, connection).await else {
+                tracing::warn!("closing a connection whose last request has timed out");
+                return;
+            };
+            result
         }
     };
 
