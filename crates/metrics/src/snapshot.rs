@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// A snapshot of metrics, with Kafka's names.
 ///
 /// To show several clients on one page, [`extend`](Extend::extend) the snapshot of one with those
-/// of the others.
+/// of the others. With the feature `serde`, a snapshot and its parts implement `Serialize`.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Metrics(Vec<Metric>);
