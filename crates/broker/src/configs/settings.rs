@@ -29,21 +29,6 @@ const SYNONYMS: [&[&str]; 5] = [
     &["log.dirs", "log.dir"],
     &["node.id", "broker.id"],
 ];
-/// Word prefixes that mark an unknown setting as related to security. It may be misspelled, or
-/// belong to a plug-in.
-const SECURITY_WORDS: [&str; 11] = [
-    "acl",
-    "auth",
-    "jaas",
-    "listener",
-    "policy",
-    "principal",
-    "sasl",
-    "security",
-    "ssl",
-    "super",
-    "tls",
-];
 const THREAD_POOLS: [&str; 6] = [
     "background.threads",
     "log.cleaner.threads",
@@ -131,35 +116,18 @@ impl BrokerConfig {
     /// file.
     ///
     /// # Errors
-    /// [`BrokerError::InvalidConfig`] for an invalid value, and for an unknown name that looks like
-    /// a security setting.
+    /// [`BrokerError::InvalidConfig`] for an invalid value.
     #[doc(hidden)]
     pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
         let lowercase = name.contains(".allow.unverified.").then(|| value.to_lowercase());
         let value = lowercase.as_deref().unwrap_or(value);
 
-        let is_known = if self.record_synonym(name) {
-            self.apply(name, value)?
+        if self.record_synonym(name) {
+            self.apply(name, value)
         } else {
             // A synonym with higher precedence has the field, so this value is only checked.
-            self.clone().apply(name, value)?
-        };
-
-        let own_name = split_listener_prefix(name).map_or(name, |(_, rest)| rest).to_lowercase();
-        let is_for_security =
-            |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
-        // The broker never connects to ZooKeeper, so the security of that connection protects
-        // nothing.
-        let is_for_zookeeper = name.starts_with("zookeeper.");
-        if !is_known && !is_for_zookeeper && own_name.split(['.', '_', '-']).any(is_for_security) {
-            return Err(BrokerError::InvalidConfig(format!(
-                "unknown broker setting `{}`: it looks like a security setting, so correct it or \
-                 remove it",
-                printable_name(name)
-            )));
+            self.clone().apply(name, value)
         }
-
-        Ok(is_known)
     }
 
     /// Returns false if a synonym with higher precedence was set before.
@@ -485,29 +453,6 @@ mod tests {
                 (120_000, 4, Some("first"), 6)
             );
             settings.reverse();
-        }
-    }
-
-    #[test]
-    fn security_57_unknown_security_setting_is_not_ignored() {
-        for name in [
-            "zookeeper.conect",
-            "zookeeper.sasl.enabled",
-            "confluent.metrics.enable",
-            "listener.name.sasl_ssl.num.network.threads",
-        ] {
-            assert!(!config().set_if_known(name, "1").unwrap(), "{name}");
-        }
-        for name in [
-            "authorizer.class",
-            "super.user",
-            "SSL.client.auth",
-            "listener",
-            "listener.security.protocols",
-            "listener.name.a.plain.sasl.server.callback.handler.class",
-            "confluent.authentication.method",
-        ] {
-            assert!(config().set_if_known(name, "x").is_err(), "{name}");
         }
     }
 

@@ -7,6 +7,7 @@ mod metrics_page;
 mod pushed_metrics;
 mod setup;
 mod several;
+mod unknown_settings;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::net::SocketAddr;

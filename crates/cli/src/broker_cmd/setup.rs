@@ -12,6 +12,7 @@ use milena_broker::{BrokerConfig, EmbeddedClusterBuilder};
 
 use super::broker_settings::BrokerSettings;
 use super::image_variables::{self, ImageVariables};
+use super::unknown_settings;
 use crate::args::{BrokerArgs, Global};
 use crate::settings::Property;
 use crate::{in_one_line, say, usage_error};
@@ -102,17 +103,18 @@ impl BrokerSetup {
             let is_overridden_dir =
                 matches!(&*key, "log.dirs" | "log.dir") && (args.memory || global.is_data_explicit);
 
-            // An unknown key is an error on the command line. In a file or a variable it is only
-            // reported as ignored.
-            let is_known = if is_overridden_dir {
-                Ok(false)
+            // An unknown key is an error on the command line. In a file or a variable it is usually
+            // only reported as ignored.
+            let is_applied = if is_overridden_dir {
+                false
             } else if is_on_command_line(args, &key) {
-                config.set(&key, &setting.value).map(|()| true)
+                config.set(&key, &setting.value).map_err(usage_error)?;
+                true
             } else {
-                config.set_if_known(&key, &setting.value)
+                unknown_settings::set_or_ignore(&mut config, &setting, say).map_err(invalid)?
             };
 
-            if is_known.map_err(usage_error)? {
+            if is_applied {
                 settings.push(setting);
             } else {
                 ignored.insert(name_for_report(key));
