@@ -1,4 +1,5 @@
-# Three brokers in one container, for other containers and for this machine. docs/image.md says how to build the image.
+# Three brokers in one container, for other containers and for this machine. The first start builds
+# the image, unless you have it already. Add --build after a change of the source.
 #
 #   docker compose -f release/compose.yaml up --wait
 #   docker compose -f release/compose.yaml exec kafka milena cluster kill 2
@@ -6,8 +7,9 @@ name: milena
 
 services:
   kafka:
-    image: milena:0.1.0
-    # The name is not ours in any registry.
+    image: milena
+    build: ..
+    # The name is not ours in any registry, so a pull could fetch somebody else's image.
     pull_policy: never
     environment:
       MILENA_BROKERS: 3
@@ -26,9 +28,11 @@ services:
 
   # Put your service here.
   reader:
-    image: milena:0.1.0
+    image: milena
     pull_policy: never
-    command: kafka-console-consumer --bootstrap-server kafka:19092,kafka:19093,kafka:19094 --topic orders --group reader --from-beginning
+    command: >-
+      kafka-console-consumer --bootstrap-server kafka:19092,kafka:19093,kafka:19094
+      --topic orders --group reader --from-beginning
     # The image's health check is for a broker.
     healthcheck:
       disable: true
