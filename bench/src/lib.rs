@@ -5,6 +5,7 @@ mod check;
 mod client;
 mod comparison;
 mod details;
+mod failover_plot;
 mod host_down;
 mod page;
 mod plot;

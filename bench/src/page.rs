@@ -1,4 +1,4 @@
-//! Writes docs/benchmarks.md, docs/benchmark-results.md and the plot from the saved results.
+//! Writes docs/benchmarks.md, docs/benchmark-results.md and the plots from the saved results.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::results::{Results, distinct, median, number};
 use crate::saved::Saved;
 use crate::sections::{Section, dead_host, embedded, service};
 use crate::workload::ROUNDS;
-use crate::{plot, summary, targets};
+use crate::{failover_plot, plot, summary, targets};
 
 const OVERVIEW: &str = "# Benchmarks
 
@@ -51,6 +51,9 @@ Each row compares Milena with the best peer. A case such as \"1000 records/s\" m
 writes to healthy partitions and to those of a dead host.
 ";
 
+/// README.md and docs/broker-dies.md show this plot too.
+const FAILOVER_PLOT: &str = "results/dead-host.svg";
+
 /// The sections that have a heading of their own in the book, in its order.
 const IN_BOOK: [&str; 5] = ["produce", "consume", "links", "dead-host", "broker-start"];
 /// The figures that the book shows for each client, besides the first one of the section.
@@ -84,6 +87,10 @@ pub fn write(docs: &Path) -> Result<()> {
     for (section, results) in &saved.sections {
         if IN_BOOK.contains(&section.name) {
             write!(page, "\n## {}\n\n{}\n", section.title, section.text)?;
+            if section.name == dead_host::ONE_LOOP.name {
+                std::fs::write(docs.join(FAILOVER_PLOT), failover_plot::svg(results))?;
+                writeln!(page, "\n![The wait of each client when a host dies]({FAILOVER_PLOT})")?;
+            }
             page += &section_table(&saved, section, results);
         } else if section.name != service::SERVICE.name {
             other_rows.extend(best_peer_rows(section, results));

@@ -5,13 +5,13 @@ use std::fmt::Write as _;
 use crate::comparison::is_peer;
 use crate::results::number;
 
-const WIDTH: f64 = 820.0;
+pub const WIDTH: f64 = 820.0;
 /// The room for the number beside a bar, and for each letter of a name.
 const NUMBER: f64 = 70.0;
 const LETTER: f64 = 7.5;
 const TOP: f64 = 50.0;
-const ROW: f64 = 30.0;
-const BAR: f64 = 20.0;
+pub const ROW: f64 = 30.0;
+pub const BAR: f64 = 20.0;
 
 /// Colours that colour-blind readers can distinguish, on light and dark backgrounds.
 const STYLE: &str = "\
@@ -37,11 +37,7 @@ pub fn svg(panels: &[Panel<'_>]) -> String {
     let panel_width = WIDTH / panels.len().min(2) as f64;
     let panel_height = TOP + ROW * rows as f64 + 10.0;
     let height = panel_height * panels.len().div_ceil(2) as f64;
-    let mut out = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
-         width=\"{WIDTH}\" height=\"{height}\" role=\"img\">\n<style>\n{STYLE}</style>\n<rect \
-         class=\"ground\" width=\"{WIDTH}\" height=\"{height}\"/>\n"
-    );
+    let mut out = start_svg(height);
     for (at, Panel { title, bars }) in panels.iter().enumerate() {
         let x = panel_width * (at % 2) as f64;
         let y = panel_height * (at / 2) as f64;
@@ -54,18 +50,31 @@ pub fn svg(panels: &[Panel<'_>]) -> String {
             let width = ((panel_width - names - NUMBER) * value / longest).max(1.0);
             let class = if is_peer(client) { "peer" } else { "ours" };
             text(&mut out, left - 10.0, top + 15.0, "end", client);
-            _ = writeln!(
-                out,
-                "<rect class=\"{class}\" x=\"{left}\" y=\"{top}\" width=\"{width:.1}\" \
-                 height=\"{BAR}\"/>"
-            );
+            rect(&mut out, left, top, width, class);
             text(&mut out, left + width + 8.0, top + 15.0, "", &number(*value));
         }
     }
     out + "</svg>\n"
 }
 
-fn text(out: &mut String, x: f64, y: f64, class: &str, text: &str) {
+/// Returns the opening tag, the style and the background of a plot.
+pub fn start_svg(height: f64) -> String {
+    format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
+         width=\"{WIDTH}\" height=\"{height}\" role=\"img\">\n<style>\n{STYLE}</style>\n<rect \
+         class=\"ground\" width=\"{WIDTH}\" height=\"{height}\"/>\n"
+    )
+}
+
+/// Draws a bar, or a part of one.
+pub fn rect(out: &mut String, x: f64, y: f64, width: f64, class: &str) {
+    _ = writeln!(
+        out,
+        "<rect class=\"{class}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{BAR}\"/>"
+    );
+}
+
+pub fn text(out: &mut String, x: f64, y: f64, class: &str, text: &str) {
     _ = writeln!(out, "<text x=\"{x:.1}\" y=\"{y:.1}\" class=\"{class}\">{}</text>", escape(text));
 }
 
