@@ -23,6 +23,7 @@ mod early_exit;
 mod feed_file;
 mod groups;
 mod hints;
+mod image;
 mod incident;
 mod input;
 mod manuals;
@@ -160,10 +161,11 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Doctor(args) => doctor::run(&global, &args).await,
         Command::Users(command) => users::run(&global, &command).await,
         Command::Ui(args) => ui::run(&global, &args).await,
-        Command::Broker(args) => Box::pin(broker_cmd::run(&global, &args)).await,
+        Command::Broker(args) => Box::pin(broker_cmd::run(&global, args)).await,
         Command::Cluster(args) => cluster_cmd::run(&global, args).await,
         Command::Check(args) => Box::pin(check::run(*args)).await,
         Command::Incident(args) => incident::run(&global, &args).await,
+        Command::Image(command) => Box::pin(image::run(global, command)).await,
         Command::Completions(args) => manuals::print_completions(args.shell),
         Command::Man(args) => manuals::write_man_pages(&args.dir),
     }

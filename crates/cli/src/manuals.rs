@@ -41,5 +41,6 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
         String::from_utf8_lossy(&page).replace(".SH EXTRA\nExamples:\n", ".SH EXAMPLES\n.nf\n");
     fs::write(dir.join(man.get_filename()), page)?;
 
-    command.get_subcommands().try_for_each(|command| write_pages(command, dir))
+    let mut visible = command.get_subcommands().filter(|command| !command.is_hide_set());
+    visible.try_for_each(|command| write_pages(command, dir))
 }

@@ -1,6 +1,7 @@
 //! `milena metadata`: prints the cluster's metadata once, or after each refresh.
 
 use std::io::Write as _;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
@@ -51,16 +52,7 @@ async fn show(
         return watch(&metadata, args).await;
     }
 
-    let view = tokio::time::timeout(metadata_timeout, metadata.changed(0)).await.map_err(|_| {
-        let failure = metadata.view().last_failure.clone();
-        let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
-        let text = format!(
-            "no broker has returned metadata within {} ms{cause}",
-            metadata_timeout.as_millis()
-        );
-        milena::Error::new(ErrorKind::Unreachable, text)
-    })?;
-
+    let view = first_view(&metadata, metadata_timeout).await?;
     if let Some(missing) = args.topics.iter().find(|topic| view.cluster.topic(topic).is_none()) {
         return Err(anyhow!(
             "there is no topic {missing}. `milena topics list` shows the existing ones"
@@ -78,6 +70,23 @@ async fn show(
     out.print(|out| out.write_all(text.as_bytes()))?;
     out.flush()?;
     Ok(())
+}
+
+/// Waits until a broker has returned metadata.
+///
+/// # Errors
+/// None has within the timeout. The text names the last failure.
+pub(crate) async fn first_view(
+    metadata: &MetadataWatch,
+    timeout: Duration,
+) -> anyhow::Result<Arc<MetadataView>> {
+    tokio::time::timeout(timeout, metadata.changed(0)).await.map_err(|_| {
+        let failure = metadata.view().last_failure.clone();
+        let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
+        let text =
+            format!("no broker has returned metadata within {} ms{cause}", timeout.as_millis());
+        milena::Error::new(ErrorKind::Unreachable, text).into()
+    })
 }
 
 /// Prints each refresh, and the metadata if it has changed, until the output is closed.

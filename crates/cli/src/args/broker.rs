@@ -47,6 +47,9 @@ pub(crate) struct BrokerArgs {
     /// a JAAS file in KAFKA_OPTS. They override FILE
     #[arg(long)]
     pub(crate) from_env: bool,
+    /// Adapt the listeners to a container. The start script of the image passes this
+    #[arg(long, hide = true, requires = "from_env")]
+    pub(crate) in_container: bool,
     /// The number of brokers. Each has its own directory and port, and the ids start at 1 [default:
     /// the number of brokers in the data directory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]

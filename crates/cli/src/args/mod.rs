@@ -12,6 +12,7 @@ mod consume;
 mod doctor;
 pub(crate) mod groups;
 mod help;
+mod image;
 mod manuals;
 mod metadata;
 mod misplaced_secrets;
@@ -40,6 +41,7 @@ pub(crate) use check::CheckCommand;
 pub(crate) use cluster::ClusterArgs;
 pub(crate) use consume::ConsumeArgs;
 pub(crate) use doctor::DoctorArgs;
+pub(crate) use image::{ImageCommand, KafkaTopicsCommand, TopicFilter};
 pub(crate) use metadata::MetadataArgs;
 pub(crate) use milena_check::TopicSpec;
 pub(crate) use produce::{HeaderArg, PartitionArg, ProduceArgs};
@@ -307,6 +309,8 @@ pub(crate) enum Command {
     Incident(IncidentArgs),
     Completions(manuals::CompletionsArgs),
     Man(manuals::ManArgs),
+    #[command(subcommand, hide = true)]
+    Image(ImageCommand),
 }
 
 impl Command {
@@ -319,6 +323,7 @@ impl Command {
             // embedded one.
             Self::Schemas(_) => false,
             Self::Broker(_)
+            | Self::Image(ImageCommand::DataDir(_) | ImageCommand::ZookeeperPort { .. })
             | Self::Cluster(_)
             | Self::Check(_)
             | Self::Incident(_)

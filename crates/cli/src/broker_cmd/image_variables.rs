@@ -72,8 +72,12 @@ impl ImageVariables {
     }
 
     /// Returns the value of a variable, unless it is empty.
-    fn get(&self, name: &str) -> Option<&str> {
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|value| value.expose().trim()).filter(|value| !value.is_empty())
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: &str) {
+        self.0.insert(name.to_owned(), value.into());
     }
 
     fn is_for_bitnami(&self) -> bool {

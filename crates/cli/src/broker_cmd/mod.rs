@@ -1,6 +1,7 @@
 //! `milena broker`: runs a broker until it is stopped. The module `several` runs a cluster.
 
 mod broker_settings;
+pub(crate) mod container;
 mod image_variables;
 mod jaas_file;
 mod metrics_page;
@@ -19,6 +20,7 @@ use milena_broker::discovery::DataDirState;
 use milena_broker::{Broker, BrokerConfig, BrokerError, EmbeddedCluster};
 use milena_protocol::ErrorCode;
 
+use self::image_variables::ImageVariables;
 use self::metrics_page::MetricsPage;
 use self::setup::BrokerSetup;
 use crate::args::{BrokerArgs, Global, TopicSpec};
@@ -27,9 +29,17 @@ use crate::output::Sink;
 use crate::signals::Stop;
 use crate::{Outcome, data_dir, say, usage_error};
 
-pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Outcome> {
+pub(crate) async fn run(global: &Global, mut args: BrokerArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
-    let mut setup = BrokerSetup::read(global, args).await?;
+    let mut image = args.from_env.then(ImageVariables::of_process);
+    if args.in_container
+        && let Some(image) = &mut image
+    {
+        container::adapt_listeners(&mut args, image).await?;
+    }
+
+    let args = &args;
+    let mut setup = BrokerSetup::read(global, args, image.as_ref()).await?;
     let mut global = global.clone();
     global.data = setup.dir();
     if !args.memory {

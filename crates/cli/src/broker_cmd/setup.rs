@@ -51,16 +51,18 @@ impl BrokerSetup {
     ///
     /// # Errors
     /// The file cannot be read, or a setting is invalid.
-    pub(super) async fn read(global: &Global, args: &BrokerArgs) -> anyhow::Result<Self> {
+    pub(super) async fn read(
+        global: &Global,
+        args: &BrokerArgs,
+        image: Option<&ImageVariables>,
+    ) -> anyhow::Result<Self> {
         let host = args.host.as_deref().unwrap_or(DEFAULT_HOST);
         let default_port = if args.stdio { 0 } else { DEFAULT_PORT };
         let first = resolve(host, args.port.unwrap_or(default_port)).await?;
 
         let invalid = |error| usage_error(in_one_line(&error));
-        let image = args.from_env.then(ImageVariables::of_process);
         let is_on_one_address = args.host.is_some() && !first.ip().is_unspecified();
-        let mut merged =
-            read_kafkas_settings(args, image.as_ref(), is_on_one_address).map_err(invalid)?;
+        let mut merged = read_kafkas_settings(args, image, is_on_one_address).map_err(invalid)?;
         for setting in &args.properties {
             merged.set(setting.clone());
         }
@@ -91,7 +93,7 @@ impl BrokerSetup {
         let mut config = BrokerConfig::new(&global.data);
         config.listeners = vec![listener];
         config.fsync = args.fsync;
-        if let Some(image) = &image {
+        if let Some(image) = image {
             config.cluster_id = image.cluster_id();
             config.scram_users = image.users().map_err(invalid)?;
         }
@@ -268,8 +270,7 @@ fn check_port_ranges(listeners: &[ListenerConfig], brokers: i32) -> anyhow::Resu
     Ok(())
 }
 
-/// Returns the settings of the file, overridden by those of the image's variables. Resolves their
-/// references to secrets.
+/// Returns the settings of [`read_given_settings`], with the defaults and the logins of the image.
 ///
 /// `is_on_one_address` means that `--host` restricts the listeners to one address. The machine's
 /// host name may resolve to another address, so it is then not advertised.
@@ -277,6 +278,26 @@ fn read_kafkas_settings(
     args: &BrokerArgs,
     image: Option<&ImageVariables>,
     is_on_one_address: bool,
+) -> anyhow::Result<BrokerSettings> {
+    let mut settings = read_given_settings(args, image)?;
+    if let Some(image) = image {
+        if let Some(warning) = image_variables::check_whole_cluster(&settings)? {
+            say(&warning);
+        }
+        image.add_defaults(&mut settings, image.host_name().filter(|_| !is_on_one_address));
+        // As in Kafka, a sasl.jaas.config among the settings overrides the file.
+        for login in image.logins()? {
+            settings.set_default(login);
+        }
+    }
+    Ok(settings)
+}
+
+/// Returns the settings of the file, overridden by those of the image's variables. Resolves their
+/// references to secrets.
+pub(super) fn read_given_settings(
+    args: &BrokerArgs,
+    image: Option<&ImageVariables>,
 ) -> anyhow::Result<BrokerSettings> {
     let of_file = args.file.as_deref().map(read_file).transpose()?.unwrap_or_default();
     let of_image = image.map(ImageVariables::settings).transpose()?.unwrap_or_default();
@@ -296,17 +317,6 @@ fn read_kafkas_settings(
     for Property { key, value } in &unresolved {
         let value = providers.resolve(value.trim()).with_context(|| format!("`{key}`"))?;
         settings.set(Property { key: key.clone(), value });
-    }
-
-    if let Some(image) = image {
-        if let Some(warning) = image_variables::check_whole_cluster(&settings)? {
-            say(&warning);
-        }
-        image.add_defaults(&mut settings, image.host_name().filter(|_| !is_on_one_address));
-        // As in Kafka, a sasl.jaas.config among the settings overrides the file.
-        for login in image.logins()? {
-            settings.set_default(login);
-        }
     }
     Ok(settings)
 }

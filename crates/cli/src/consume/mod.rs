@@ -117,7 +117,7 @@ fn check_group_options(
 }
 
 /// Returns the value of a setting in `-X` or `-F`.
-fn setting<'a>(global: &'a Global, args: &'a ConsumeArgs, key: &str) -> Option<&'a str> {
+pub(crate) fn setting<'a>(global: &'a Global, args: &'a ConsumeArgs, key: &str) -> Option<&'a str> {
     let all = global.settings.of(ClientKind::GroupConsumer).chain(&args.properties.properties);
     all.filter(|setting| setting.key == key).last().map(|setting| setting.value.as_str())
 }

@@ -107,7 +107,8 @@ async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
     print(&table(columns, rows))
 }
 
-async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
+/// Returns the topics that the options describe.
+pub(crate) fn new_topics(args: &CreateArgs) -> Vec<NewTopic> {
     // −1 stands for the broker's default.
     let topics = args.topics().into_iter().map(|name| {
         NewTopic::new(name)
@@ -115,7 +116,11 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
             .replication_factor(args.replication_factor.unwrap_or(-1))
             .configs(args.configs.iter().map(|config| (&config.key, &config.value)))
     });
+    topics.collect()
+}
 
+async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
+    let topics = new_topics(args);
     let mut outcome = Outcome::Done;
     for (name, created) in admin.create_topics(topics).await.context("cannot create topics")? {
         match created {
@@ -139,7 +144,7 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
 ///
 /// Any other error only ends the wait. `wait_for_leaders` would fail the command if one broker is
 /// behind a firewall.
-async fn wait_until_known(admin: &Admin, name: &str) {
+pub(crate) async fn wait_until_known(admin: &Admin, name: &str) {
     let started_at = Instant::now();
     while let Err(error) = admin.describe_topics([name]).await.and_then(PerItem::one)
         && error.kind() == ErrorKind::UnknownTopic
@@ -237,7 +242,7 @@ async fn described(
         .collect())
 }
 
-fn replicas_of(topic: &TopicDescription) -> usize {
+pub(crate) fn replicas_of(topic: &TopicDescription) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len())
 }
 
