@@ -58,6 +58,82 @@ fn cluster_12_topics_are_created_listed_and_described_in_kafkas_format() {
 }
 
 #[test]
+fn cluster_12_alter_and_delete_apply_to_each_topic_that_matches() {
+    let tools = Tools::start();
+    tools.output("for name in a1 a2 ab; do kafka-topics $B --create --topic $name; done");
+
+    assert_eq!(tools.output("kafka-topics $B --alter --topic 'a[0-9]' --partitions 3"), "");
+    assert_eq!(
+        tools.output("kafka-topics $B --describe | grep -o 'PartitionCount: .'"),
+        "PartitionCount: 3\nPartitionCount: 3\nPartitionCount: 1\n"
+    );
+
+    assert_eq!(tools.output("kafka-topics $B --delete --topic a1,ab"), "");
+    assert_eq!(tools.output("kafka-topics $B --list"), "a2\n");
+}
+
+#[test]
+fn cluster_12_alter_or_delete_that_changes_nothing_fails() {
+    let tools = Tools::start();
+    tools.output("kafka-topics $B --create --topic a1 --partitions 2");
+
+    for options in [
+        "--alter --topic a1 --partitions 2",
+        "--alter --topic a1 --partitions 1",
+        "--alter --topic a1 --partitions 3 --config retention.ms=5",
+        "--alter --topic a --partitions 3",
+        "--alter --partitions 3",
+        "--delete --topic a",
+        "--delete --topic ''",
+        "--delete",
+    ] {
+        let finished = tools.run(&format!("kafka-topics $B {options}"));
+        assert_eq!(finished.status.code(), Some(1), "{options}");
+    }
+    tools.output("kafka-topics $B --delete --topic a --if-exists");
+    tools.output("kafka-topics $B --alter --topic a --partitions 3 --if-exists");
+
+    assert!(tools.output("kafka-topics $B --describe").contains("PartitionCount: 2"));
+}
+
+#[test]
+fn cluster_12_kafka_ready_succeeds_only_with_enough_brokers() {
+    let tools = Tools::start();
+    let address = &tools.bootstrap;
+    tools.output(&format!("cub kafka-ready -b {address} 1 60"));
+    tools.output(&format!("cub kafka-ready 1 60 --bootstrap-servers={address} -c /dev/null"));
+
+    for (arguments, expected) in [
+        (format!("-b {address} 2 1"), "of 2 brokers within 1 s"),
+        ("-b localhost:1 1 1".to_owned(), "found 0 of 1 brokers"),
+        ("-z zookeeper:2181 1 1".to_owned(), "replace -z with -b"),
+        (format!("-b {address} 1"), "a timeout in seconds"),
+    ] {
+        let error = tools.run(&format!("cub kafka-ready {arguments}")).error(1);
+        assert!(error.contains(expected), "{arguments}: {error}");
+    }
+}
+
+#[test]
+fn cluster_12_properties_files_may_use_all_of_javas_syntax() {
+    let tools = Tools::start();
+    tools.sandbox.file("consumer", "  group.id : g\r\n  auto.offset.\\\n  reset earliest\n");
+    tools.output("echo first | kafka-console-producer $B --topic t");
+    let consume = "kafka-console-consumer $B --topic t --consumer.config consumer --max-messages 1";
+    assert_eq!(tools.output(consume), "first\n");
+    tools.output("echo second | kafka-console-producer $B --topic t");
+    assert_eq!(tools.output(consume), "second\n");
+
+    tools.sandbox.file("zookeeper", "clientPort = 2182 \r\n");
+    assert_eq!(tools.output("milena image zookeeper-port zookeeper"), "2182\n");
+
+    tools.sandbox.file("server", "log.dir=/a\n log.dirs : /b\\u0063, \\\n  /d\n");
+    assert_eq!(tools.output("milena image data-dir server"), "/bc\n");
+    assert_eq!(tools.output("KAFKA_LOG_DIRS=/e milena image data-dir server"), "/e\n");
+    assert_eq!(tools.output("milena image data-dir server -X log.dirs=/f"), "/f\n");
+}
+
+#[test]
 fn cluster_12_health_checks_succeed_only_with_a_broker() {
     let tools = Tools::start();
     tools.sandbox.file("quick", "default.api.timeout.ms=100\nrequest.timeout.ms=100");
