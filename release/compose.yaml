@@ -33,10 +33,6 @@ services:
     command: >-
       kafka-console-consumer --bootstrap-server kafka:19092,kafka:19093,kafka:19094
       --topic orders --group reader --from-beginning
-    # The image's health check is for a broker. With `disable: true`, `up --wait` would fail in some
-    # versions of Compose, such as 2.26.
-    healthcheck:
-      test: [CMD, "true"]
     depends_on:
       kafka:
         condition: service_healthy

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Tests the container image (Linux). Build it first with `release/run TARGET image`. The arguments
-name parts; without any, all run.
+"""Tests the container image `milena` (Linux). Build it first, with `docker build -t milena .` or
+`release/run TARGET image`. The arguments name parts; without any, all run.
 
   image                 It starts, stops, keeps its records, and has our three variables. Prints the
                         time until it is ready.
   scripts               It runs the start scripts of the modules for Rust and .NET, which are
                         replayed here, and reads mounted files.
+  tools                 Containers that run Kafka's tools: a tool that did nothing fails, and only a
+                        container without a broker is healthy before a broker is ready.
   go java node python   The unmodified Kafka module of Testcontainers starts it, and a client
                         produces, and consumes in a group.
 
@@ -29,10 +31,7 @@ HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[1]
 WORK = REPOSITORY / "target/image-tests"
 KEYS = WORK / "keys"
-IMAGE = (
-    "milena:"
-    + re.search(r'^version = "(.*)"', (REPOSITORY / "Cargo.toml").read_text(), re.MULTILINE)[1]
-)
+IMAGE = "milena"
 # Some modules read the tag as the version of Confluent's image, and offer KRaft only for a recent
 # one.
 IMAGE_WITH_VERSION_8 = "milena-test:8.0.0"
@@ -190,7 +189,7 @@ def image():
                     )
                     == expected
                 )
-                docker("stop", "--timeout=30", name)
+                docker("stop", "-t", "30", name)
                 assert exit_code(name) == 0
     finally:
         docker("volume", "rm", "--force", volume)
@@ -218,7 +217,7 @@ def image():
         )
         assert re.search(r"1 +localhost:9092 +down", shell(name, "milena cluster status"))
         assert_serves(name, "--bootstrap-server localhost:9093")
-        docker("stop", "--timeout=30", name)
+        docker("stop", "-t", "30", name)
         assert exit_code(name) == 0
 
     with container(
@@ -329,6 +328,71 @@ def scripts():
         assert_serves(name, "--bootstrap-server localhost:9093 --command-config tls")
 
 
+def is_healthy(name):
+    return subprocess.run(["docker", "exec", name, "/opt/milena/bin/health"]).returncode == 0
+
+
+def tools():
+    add_user = (
+        "kafka-configs --zookeeper zookeeper:2181 --alter --entity-type users --entity-name ada "
+        "--add-config 'SCRAM-SHA-256=[password=secret]'"
+    )
+    format_with_user = (
+        "/opt/kafka/bin/kafka-storage.sh format -t id -S 'SCRAM-SHA-256=[name=ada,password=secret]'"
+    )
+    folder = WORK / "scripts"
+    folder.mkdir(exist_ok=True)
+    (folder / "init.sh").write_text(f"set -e\n{add_user}\necho done\n")
+    (folder / "outer.sh").write_text("bash /scripts/inner.sh\n")
+    (folder / "inner.sh").write_text("exec /etc/kafka/docker/run\n")
+    scripts_volume = [f"--volume={folder}:/scripts:ro"]
+    listeners = ["KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092"]
+
+    # Init containers, whose user would never reach a broker.
+    for variables, script in [
+        ([], add_user),
+        (listeners, add_user),
+        (["KAFKA_ZOOKEEPER_CONNECT=ignored"], f"{add_user} && echo done"),
+        ([], "bash /scripts/init.sh && echo done"),
+        ([], f"{format_with_user} && echo done"),
+    ]:
+        with container(
+            variables, scripts_volume, ["sh", "-c", script], ready="cannot create the user ada"
+        ) as name:
+            assert exit_code(name) == 1, script
+
+    # The broker's own container. In the last one, only the variables give the broker away.
+    for variables, script in [
+        ([], f"{add_user} && /etc/confluent/docker/run"),
+        ([], f"{format_with_user} && kafka-server-start /etc/kafka/server.properties"),
+        ([], "bash /scripts/init.sh && bash /scripts/outer.sh"),
+        (listeners, f"{add_user} && /etc/kafka/docker/r?n"),
+    ]:
+        with container(variables, scripts_volume, ["sh", "-c", script]) as name:
+            assert "ada" in shell(name, "milena users list"), script
+            shell(name, "cub kafka-ready -b localhost:9092 1 20; ub kafka-ready 1 20 -b :9092")
+
+    consume = "kafka-console-consumer --bootstrap-server kafka:9092 --topic orders"
+    for options, script in [
+        ([], "sleep infinity"),
+        (["--init"], "kafka-storage random-uuid; tail -f /dev/null"),
+        ([], consume),
+        ([], f"{consume} --timeout-ms 600000"),
+    ]:
+        with container([], options, ["sh", "-c", f"echo began; {script}"], ready="began") as name:
+            wait_until(f"the health of `{script}`", lambda: is_healthy(name))
+
+    # Brokers that have not started yet, or have failed.
+    for variables, script in [
+        ([], "echo began; sleep 600; /etc/kafka/docker/r?n"),
+        ([], "(sleep 600; /etc/kafka/docker/run) & echo began; sleep infinity"),
+        ([], "KAFKA_NUM_PARTITIONS=many /etc/kafka/docker/run; echo began; sleep infinity"),
+        (listeners, "echo began; sleep infinity"),
+    ]:
+        with container(variables, command=["sh", "-c", script], ready="began") as name:
+            assert not is_healthy(name), script
+
+
 def go():
     execute("go", "run", ".", IMAGE, cwd=HERE / "go")
 
@@ -368,7 +432,7 @@ def python():
 
 
 def main():
-    parts = {part.__name__: part for part in [image, scripts, go, java, node, python]}
+    parts = {part.__name__: part for part in [image, scripts, tools, go, java, node, python]}
     names = sys.argv[1:] or list(parts)
     if not set(names) <= set(parts):
         sys.exit(__doc__)

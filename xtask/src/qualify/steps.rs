@@ -261,7 +261,7 @@ pub(super) const STEPS: &[Step] = &[
         preparation: "cargo build --release -p milena-cli; BINARY=$MILENA release/run $(rustc \
             --print host-tuple) image",
         command: "interop/image/run.py $PART",
-        parts: Parts::Cases(&["image", "scripts", "go", "java", "node", "python"]),
+        parts: Parts::Cases(&["image", "scripts", "tools", "go", "java", "node", "python"]),
     },
     Step {
         name: "soak",
