@@ -8,6 +8,12 @@ use std::str::FromStr as _;
 use anyhow::{Context as _, Result, ensure};
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 
+/// The address of the repository from `Cargo.toml`, unless the project has none yet.
+pub(crate) fn address() -> Option<&'static str> {
+    let address = env!("CARGO_PKG_REPOSITORY");
+    (!address.is_empty()).then_some(address)
+}
+
 /// The root of the repository.
 pub(crate) fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -28,7 +28,7 @@ pub(crate) fn run() -> Result<()> {
             .with_context(|| format!("cannot read {}", file.display()))?;
         // Ignores binary files.
         let Ok(text) = String::from_utf8(bytes) else { continue };
-        text::check(&file.to_string_lossy(), &text, &mut faults)?;
+        text::check(&file.to_string_lossy(), &text, source::address(), &mut faults)?;
         if file.extension().is_some_and(|extension| extension == "md") {
             pages.insert(file.clone(), text);
         }

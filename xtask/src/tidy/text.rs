@@ -26,8 +26,8 @@ const REGISTRIES: [&str; 5] = [
     concat!("<mir", "ror>"),
     concat!("<reposi", "tory>"),
 ];
-/// The project owns no account on a code host and no name in a registry. A stranger could serve
-/// anything under these names.
+/// A stranger could serve anything under these names, unless [`without_own_names`] knows that they
+/// are ours.
 const FOREIGN_ADDRESSES: [&str; 8] = [
     concat!("github.com/", "milena"),
     concat!("crates.io/crates/", "milena"),
@@ -38,15 +38,31 @@ const FOREIGN_ADDRESSES: [&str; 8] = [
     concat!("cargo add ", "milena"),
     concat!("npx ", "milena"),
 ];
+/// The names that a release publishes, which are ours once the project has an address. On PyPI and
+/// npm that is only `milena-kafka`, because `milena` is a stranger's package there.
+const PUBLISHED_NAMES: [&str; 6] = [
+    concat!("crates.io/crates/", "milena"),
+    concat!("docs.rs/", "milena"),
+    concat!("cargo add ", "milena"),
+    concat!("cargo install ", "milena"),
+    concat!("cargo install --locked ", "milena"),
+    concat!("install ", "milena-kafka"),
+];
 
 /// How a POM names the local folder that `cargo xtask packages` writes, which is no registry.
 const OWN_MAVEN_FOLDER: &str = "<repository><id>milena</id><url>file:";
 
-/// Adds all violations in the file `name` to `faults`, with their lines.
+/// Adds all violations in the file `name` to `faults`, with their lines. `own_address` is the
+/// address of the repository, if it has one.
 ///
 /// # Errors
 /// If a Rust file is not valid Rust.
-pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
+pub(crate) fn check(
+    name: &str,
+    text: &str,
+    own_address: Option<&str>,
+    faults: &mut Vec<String>,
+) -> Result<()> {
     for (line, number) in text.lines().zip(1..) {
         for path in MACHINE_PATHS.iter().filter(|path| line.contains(**path)) {
             faults.push(format!("{name}:{number}: path of a local machine ({path}…)"));
@@ -57,7 +73,8 @@ pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<
                 "{name}:{number}: name of a package registry or mirror ({registry})"
             ));
         }
-        for address in FOREIGN_ADDRESSES.iter().filter(|address| line.contains(**address)) {
+        let foreign = without_own_names(line, own_address);
+        for address in FOREIGN_ADDRESSES.iter().filter(|address| foreign.contains(**address)) {
             faults.push(format!(
                 "{name}:{number}: `{address}` is not ours: use a path or a relative link"
             ));
@@ -73,6 +90,19 @@ pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<
         check_rust(name, text, faults).with_context(|| name.to_owned())?;
     }
     Ok(())
+}
+
+/// Removes the names of our repository, our image and our packages from a line.
+fn without_own_names(line: &str, own_address: Option<&str>) -> String {
+    let Some(address) = own_address else { return line.to_owned() };
+    let repository = address.trim_start_matches("https://");
+    let image = repository.replace("github.com/", "ghcr.io/").to_lowercase();
+
+    let mut rest = line.replace(repository, "").replace(&image, "");
+    for name in PUBLISHED_NAMES {
+        rest = rest.replace(name, "");
+    }
+    rest
 }
 
 fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
@@ -199,7 +229,7 @@ mod tests {
 
     fn faults(name: &str, text: &str) -> Vec<String> {
         let mut faults = Vec::new();
-        check(name, text, &mut faults).unwrap();
+        check(name, text, None, &mut faults).unwrap();
         faults
     }
 
@@ -277,5 +307,34 @@ mod tests {
         }
         let fine = "source = \"registry+https://github.com/rust-lang/crates.io-index\"";
         assert!(faults("Cargo.lock", fine).is_empty());
+    }
+
+    /// `NAME` stands for the project's name, so that this file does not violate its own rules.
+    #[test]
+    fn only_our_own_names_are_allowed_once_there_is_an_address() {
+        let address = "https://github.com/NAME-example/Kafka".replace("NAME", "milena");
+
+        for (text, is_ours) in [
+            ("cargo add NAME", true),
+            ("cargo install NAME-cli", true),
+            ("cargo install --locked NAME-cli", true),
+            ("https://docs.rs/NAME", true),
+            ("pip install NAME-kafka", true),
+            ("https://github.com/NAME-example/Kafka/releases", true),
+            ("docker run ghcr.io/NAME-example/kafka", true),
+            ("pip install NAME", false),
+            ("npm install NAME", false),
+            ("npx NAME", false),
+            ("cargo add NAME && pip install NAME", false),
+            ("https://github.com/NAME/NAME", false),
+            ("docker run ghcr.io/NAME/NAME", false),
+        ] {
+            let text = text.replace("NAME", "milena");
+            assert!(!faults("README.md", &text).is_empty(), "without an address: {text}");
+
+            let mut with_address = Vec::new();
+            check("README.md", &text, Some(&address), &mut with_address).unwrap();
+            assert_eq!(with_address.is_empty(), is_ours, "with an address: {text}");
+        }
     }
 }
