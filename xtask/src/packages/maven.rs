@@ -3,16 +3,16 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use md5::Md5;
+use serde_json::Value;
 use sha1::Sha1;
 use sha2::{Digest as _, Sha256};
 
 use super::archive::{Files, below, read_folder};
 use super::platform::PLATFORM_NAMES;
-use super::{Builder, SUMMARY, VERSION, run_tool, write};
+use super::{Builder, SUMMARY, VERSION, read, run_tool, write};
 
-const GROUP: &str = "milena";
 const CORE: &str = "milena-kafka";
 const SPRING: &str = "milena-kafka-spring";
 
@@ -26,9 +26,20 @@ struct Artifact<'a> {
     javadoc: Files,
 }
 
+/// Returns the group id of all artifacts, which the workspace's `Cargo.toml` sets.
+pub(super) fn read_group(root: &Path) -> Result<String> {
+    let manifest: Value = toml::from_slice(&read(&root.join("Cargo.toml"))?)?;
+    let group = manifest["workspace"]["metadata"]["packages"]["maven-group"]
+        .as_str()
+        .context("Cargo.toml has no maven-group under [workspace.metadata.packages]")?;
+    Ok(group.to_owned())
+}
+
 pub(super) fn build(builder: &Builder) -> Result<String> {
     write_command(builder)?;
     write_libraries(builder)?;
+
+    let group = &builder.maven_group;
     let folder = builder.out.join("maven").to_string_lossy().replace('\\', "/").replace(' ', "%20");
     let folder = folder.trim_start_matches('/');
     Ok(format!(
@@ -39,14 +50,14 @@ pub(super) fn build(builder: &Builder) -> Result<String> {
     </repositories>
     <dependencies>
       <dependency>
-        <groupId>{GROUP}</groupId><artifactId>{CORE}</artifactId><version>{VERSION}</version><scope>test</scope>
+        <groupId>{group}</groupId><artifactId>{CORE}</artifactId><version>{VERSION}</version><scope>test</scope>
       </dependency>
     </dependencies>
 
 Or in build.gradle or build.gradle.kts:
 
     repositories {{ maven {{ url = uri("file:///{folder}") }} }}
-    dependencies {{ testImplementation("{GROUP}:{CORE}:{VERSION}") }}
+    dependencies {{ testImplementation("{group}:{CORE}:{VERSION}") }}
 
 With Spring, use {SPRING} instead of {CORE}."#
     ))
@@ -128,9 +139,10 @@ fn split_off_spring(folder: &Path) -> Result<(Files, Files)> {
 impl Artifact<'_> {
     fn write(self, builder: &Builder) -> Result<()> {
         let id = self.id;
+        let group = &builder.maven_group;
         let metadata = format!(
             "<metadata>
-  <groupId>{GROUP}</groupId>
+  <groupId>{group}</groupId>
   <artifactId>{id}</artifactId>
   <versioning><release>{VERSION}</release><versions><version>{VERSION}</version></versions></versioning>
 </metadata>
@@ -138,7 +150,7 @@ impl Artifact<'_> {
         );
         let mut files = Files::from([
             ("maven-metadata.xml".into(), metadata.into()),
-            (format!("{VERSION}/{id}-{VERSION}.pom"), self.pom().into()),
+            (format!("{VERSION}/{id}-{VERSION}.pom"), self.pom(group).into()),
         ]);
         let module = id.replace('-', ".");
         let manifest = format!(
@@ -167,11 +179,11 @@ impl Artifact<'_> {
 
     /// JUnit, Spring and Kafka's client are no dependencies: the user's project chooses their
     /// versions.
-    fn pom(&self) -> String {
+    fn pom(&self, group: &str) -> String {
         let Self { id, description, .. } = self;
         let coordinates = |id: &str| {
             format!(
-                "<groupId>{GROUP}</groupId><artifactId>{id}</artifactId><version>{VERSION}</version>"
+                "<groupId>{group}</groupId><artifactId>{id}</artifactId><version>{VERSION}</version>"
             )
         };
         let own_coordinates = coordinates(id);
@@ -180,13 +192,28 @@ impl Artifact<'_> {
             .iter()
             .map(|id| format!("\n    <dependency>{}</dependency>", coordinates(id)))
             .collect();
+
+        // Maven Central demands both elements.
+        let links = match crate::source::address() {
+            Some(address) => format!(
+                "
+  <url>{address}</url>
+  <scm>
+    <url>{address}</url>
+    <connection>scm:git:{address}.git</connection>
+    <developerConnection>scm:git:{address}.git</developerConnection>
+  </scm>"
+            ),
+            None => String::new(),
+        };
+
         format!(
             r#"<?xml version="1.0" encoding="UTF-8"?>
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   {own_coordinates}
   <name>{id}</name>
-  <description>{description}</description>
+  <description>{description}</description>{links}
   <licenses>
     <license><name>MIT</name><url>https://opensource.org/license/mit</url></license>
     <license><name>Apache-2.0</name><url>https://www.apache.org/licenses/LICENSE-2.0</url></license>
@@ -201,7 +228,7 @@ impl Artifact<'_> {
 }
 
 fn folder_of(builder: &Builder, id: &str) -> PathBuf {
-    builder.out.join("maven").join(GROUP).join(id)
+    builder.out.join("maven").join(builder.maven_group.replace('.', "/")).join(id)
 }
 
 fn hex(bytes: &[u8]) -> String {

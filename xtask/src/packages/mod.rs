@@ -95,6 +95,7 @@ struct Builder {
     licenses: Files,
     /// The licences of a package that contains the command.
     command_licenses: Files,
+    maven_group: String,
     is_debug: bool,
 }
 
@@ -157,6 +158,7 @@ impl Builder {
             binary,
             licenses,
             command_licenses,
+            maven_group: maven::read_group(&root)?,
             is_debug: args.debug,
         })
     }

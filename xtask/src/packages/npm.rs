@@ -72,6 +72,11 @@ fn write_package(
     manifest["name"] = name.into();
     manifest["version"] = VERSION.into();
     manifest["license"] = LICENSE.into();
+    if let Some(address) = crate::source::address() {
+        // npm accepts a statement of provenance only from the repository that the package names.
+        manifest["repository"] = json!({ "type": "git", "url": format!("git+{address}.git") });
+    }
+
     files.insert("package.json".into(), format!("{manifest:#}\n").into());
     let path = path_of(builder, name);
     write(&path, &builder.tgz(below("package", files))?)?;

@@ -14,13 +14,17 @@ pub(super) fn build(builder: &Builder) -> Result<String> {
     let name = format!("milena_kafka-{version}");
     let tags = builder.platform.wheel_tags();
     let readme = String::from_utf8(read(&builder.sources.join("python/README.md"))?)?;
+    let project_url = match crate::source::address() {
+        Some(address) => format!("Project-URL: Repository, {address}\n"),
+        None => String::new(),
+    };
     let metadata = format!(
         "Metadata-Version: 2.1
 Name: milena-kafka
 Version: {version}
 Summary: {SUMMARY}
 License: {LICENSE}
-Classifier: Framework :: Pytest
+{project_url}Classifier: Framework :: Pytest
 Requires-Python: >=3.10
 Description-Content-Type: text/markdown
 

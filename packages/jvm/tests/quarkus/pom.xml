@@ -9,12 +9,12 @@
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
-  <!-- packages/test sets milena.repository and milena.version. -->
+  <!-- packages/test sets milena.repository, milena.group and milena.version. -->
   <repositories><repository><id>milena</id><url>file:${milena.repository}</url></repository></repositories>
   <dependencies>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-messaging-kafka</artifactId></dependency>
     <dependency><groupId>io.quarkus</groupId><artifactId>quarkus-junit</artifactId><scope>test</scope></dependency>
-    <dependency><groupId>milena</groupId><artifactId>milena-kafka</artifactId><version>${milena.version}</version><scope>test</scope></dependency>
+    <dependency><groupId>${milena.group}</groupId><artifactId>milena-kafka</artifactId><version>${milena.version}</version><scope>test</scope></dependency>
   </dependencies>
   <dependencyManagement>
     <dependencies>

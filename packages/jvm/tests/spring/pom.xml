@@ -9,7 +9,7 @@
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
-  <!-- packages/test sets milena.repository and milena.version. -->
+  <!-- packages/test sets milena.repository, milena.group and milena.version. -->
   <repositories><repository><id>milena</id><url>file:${milena.repository}</url></repository></repositories>
   <dependencies>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${boot.starter}</artifactId></dependency>
@@ -17,7 +17,7 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-test</artifactId><scope>test</scope></dependency>
     <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId><scope>test</scope></dependency>
     <!-- This comes last, where its classes would lose against Spring's. -->
-    <dependency><groupId>milena</groupId><artifactId>milena-kafka-spring</artifactId><version>${milena.version}</version><scope>test</scope></dependency>
+    <dependency><groupId>${milena.group}</groupId><artifactId>milena-kafka-spring</artifactId><version>${milena.version}</version><scope>test</scope></dependency>
   </dependencies>
   <dependencyManagement>
     <dependencies>

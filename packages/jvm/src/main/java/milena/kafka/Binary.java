@@ -30,7 +30,7 @@ final class Binary {
     if (hash == null) {
       throw new ClusterException(
           "process",
-          "milena-kafka has no command for this platform: add the test dependency milena:milena-kafka-%s:%s, or set MILENA_BIN to the command"
+          "milena-kafka has no command for this platform: add the test dependency milena-kafka-%s:%s from the same group, or set MILENA_BIN to the command"
               .formatted(platform, VERSION));
     }
     String name = platform.startsWith("win32") ? "milena.exe" : "milena";
