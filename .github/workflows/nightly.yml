@@ -74,3 +74,21 @@ jobs:
             target/qualify/report.md
             target/qualify/*/output.log
             fuzz/artifacts
+
+  # A release passes a finished command to the Dockerfile, so only this job runs its first stage.
+  docker-build:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    name: docker build on ${{ matrix.runner }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Build the image as a user does, and test it
+        run: |
+          docker build --tag "milena:$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)" .
+          interop/image/run.py image scripts
