@@ -136,8 +136,8 @@ async fn open_if_unresolved(entry: &str) -> String {
         return entry.to_owned();
     };
 
-    let is_name =
-        host.starts_with(|first: char| first.is_ascii_alphabetic()) && !host.contains(':');
+    let is_name = host.starts_with(|first: char| first.is_ascii_alphabetic())
+        && host.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
     if !is_name || tokio::net::lookup_host((host, 0)).await.is_ok() {
         return entry.to_owned();
     }
@@ -198,7 +198,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_name_that_does_not_resolve_is_opened() {
-        for entry in ["A://localhost:1", "A://10.0.0.1:1", "A://[fe80::1]:1", "A://:1", "A:1"] {
+        for entry in ["A://localhost:1", "A://10.0.0.1:1", "A://[fe80::1]:1", "A://:1", "A://a%b:1"] {
             assert_eq!(open_if_unresolved(entry).await, entry);
         }
         // The resolver refuses a label of this length without asking a server.
