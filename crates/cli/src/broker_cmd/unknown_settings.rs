@@ -6,7 +6,7 @@
 //! like a security setting stops the start, unless we know that Kafka's broker ignores it too.
 
 use anyhow::bail;
-use milena::engines::printable_name;
+use milena::engines::{ConfigError, printable_name};
 use milena::properties::clients_of;
 use milena_broker::BrokerConfig;
 
@@ -58,7 +58,7 @@ pub(super) fn set_or_ignore(
         return Ok(false);
     }
 
-    if clients_of(name).is_err() {
+    if !is_setting_of_clients(name) {
         bail!(
             "unknown broker setting `{}`: it looks like a security setting, so correct it or \
              remove it",
@@ -70,6 +70,15 @@ pub(super) fn set_or_ignore(
          listener.security.protocol.map decide which ports have TLS or a login"
     ));
     Ok(false)
+}
+
+/// The names of librdkafka count too, although our clients refuse them.
+fn is_setting_of_clients(name: &str) -> bool {
+    let Err(error) = clients_of(name) else { return true };
+    matches!(
+        error.cause_as(),
+        Some(ConfigError::Renamed { .. } | ConfigError::OnlyLibrdkafka { .. })
+    )
 }
 
 fn looks_like_security_setting(name: &str) -> bool {
@@ -134,6 +143,7 @@ mod tests {
             "sasl.mechanism",
             "sasl.jaas.config",
             "sasl.username",
+            "ssl.ca.location",
             "ssl.enabled.mechanisms",
         ] {
             assert_eq!(treatment_of(name), Treatment::IgnoredWithWarning, "{name}");
