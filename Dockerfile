@@ -68,10 +68,9 @@ VOLUME /var/lib/kafka/data
 # There is no EXPOSE, because on Podman, Testcontainers for Node would wait until that port is
 # published, although it uses another one.
 
-# The retries give a slow start a minute. --start-period would do that too, but during that period,
-# recent engines check only every 5 s, and engines before Docker 25 reject the option that changes
-# this. So `docker compose up --wait` would take 5 s instead of 2 s.
-HEALTHCHECK --interval=2s --timeout=5s --retries=30 CMD ["/opt/milena/bin/health"]
+# A compose file with a check of its own inherits the start period. During that period, Docker 25
+# and later check only every 5 s, but older engines would reject the option that changes this.
+HEALTHCHECK --interval=2s --timeout=5s --start-period=60s CMD ["/opt/milena/bin/health"]
 # There is no ENTRYPOINT, because Testcontainers and compose files replace the command with a script
 # of their own.
 CMD ["/etc/kafka/docker/run"]
