@@ -85,6 +85,7 @@ fn cluster_12_alter_or_delete_that_changes_nothing_fails() {
         "--alter --partitions 3",
         "--delete --topic a",
         "--delete --topic ''",
+        "--delete --topic a --topic a1",
         "--delete",
     ] {
         let finished = tools.run(&format!("kafka-topics $B {options}"));
