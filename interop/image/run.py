@@ -342,7 +342,7 @@ def tools():
     )
     folder = WORK / "scripts"
     folder.mkdir(exist_ok=True)
-    (folder / "init.sh").write_text(f"set -e\n{add_user}\necho done\n")
+    (folder / "run.sh").write_text(f"set -e\n{add_user}\necho done\n")
     (folder / "outer.sh").write_text("bash /scripts/inner.sh\n")
     (folder / "inner.sh").write_text("exec /etc/kafka/docker/run\n")
     scripts_volume = [f"--volume={folder}:/scripts:ro"]
@@ -352,8 +352,8 @@ def tools():
     for variables, script in [
         ([], add_user),
         (listeners, add_user),
-        (["KAFKA_ZOOKEEPER_CONNECT=ignored"], f"{add_user} && echo done"),
-        ([], "bash /scripts/init.sh && echo done"),
+        (["KAFKA_ADVERTISED_LISTENERS=ignored"], f"{add_user} && echo done"),
+        ([], "bash /scripts/run.sh && echo done"),
         ([], f"{format_with_user} && echo done"),
     ]:
         with container(
@@ -364,13 +364,18 @@ def tools():
     # The broker's own container. In the last one, only the variables give the broker away.
     for variables, script in [
         ([], f"{add_user} && /etc/confluent/docker/run"),
+        ([], f"{add_user} && folder=/etc/confluent/docker && $folder/run"),
         ([], f"{format_with_user} && kafka-server-start /etc/kafka/server.properties"),
-        ([], "bash /scripts/init.sh && bash /scripts/outer.sh"),
+        ([], "bash /scripts/run.sh && bash /scripts/outer.sh"),
         (listeners, f"{add_user} && /etc/kafka/docker/r?n"),
     ]:
         with container(variables, scripts_volume, ["sh", "-c", script]) as name:
             assert "ada" in shell(name, "milena users list"), script
             shell(name, "cub kafka-ready -b localhost:9092 1 20; ub kafka-ready 1 20 -b :9092")
+
+    for script in [add_user, format_with_user]:
+        with container() as name:
+            assert "ada" in shell(name, f"{script}; milena users list"), script
 
     consume = "kafka-console-consumer --bootstrap-server kafka:9092 --topic orders"
     for options, script in [
