@@ -198,8 +198,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_name_that_does_not_resolve_is_opened() {
-        for entry in ["A://localhost:1", "A://10.0.0.1:1", "A://[fe80::1]:1", "A://:1", "A://a%b:1"] {
-            assert_eq!(open_if_unresolved(entry).await, entry);
+        for host in ["localhost", "10.0.0.1", "[fe80::1]", "", "localhost%lo"] {
+            let entry = format!("A://{host}:1");
+            assert_eq!(open_if_unresolved(&entry).await, entry);
         }
         // The resolver refuses a label of this length without asking a server.
         let unresolvable = format!("A://{}:1", "a".repeat(64));
