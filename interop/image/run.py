@@ -381,6 +381,7 @@ def tools():
     for options, script in [
         ([], "sleep infinity"),
         (["--init"], "kafka-storage random-uuid; tail -f /dev/null"),
+        ([], "sh -c 'sleep infinity; echo never'; echo never"),
         ([], consume),
         ([], f"{consume} --timeout-ms 600000"),
     ]:
@@ -391,6 +392,9 @@ def tools():
     for variables, script in [
         ([], "echo began; sleep 600; /etc/kafka/docker/r?n"),
         ([], "(sleep 600; /etc/kafka/docker/run) & echo began; sleep infinity"),
+        ([], "sleep infinity & echo began; sleep 600; /etc/kafka/docker/run"),
+        ([], "mkfifo go; sleep infinity & echo began; read <go; /etc/kafka/docker/run"),
+        ([], "kafka-server-start -daemon; echo began; sleep infinity"),
         ([], "KAFKA_NUM_PARTITIONS=many /etc/kafka/docker/run; echo began; sleep infinity"),
         (listeners, "echo began; sleep infinity"),
     ]:
