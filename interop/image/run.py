@@ -35,6 +35,8 @@ IMAGE = "milena"
 # Some modules read the tag as the version of Confluent's image, and offer KRaft only for a recent
 # one.
 IMAGE_WITH_VERSION_8 = "milena-test:8.0.0"
+# The module for Node refuses a tag that is not a version, such as `latest`.
+IMAGE_WITH_OLD_VERSION = "milena-test:0.1.0"
 READY = "Kafka Server started"
 
 
@@ -431,7 +433,8 @@ def node():
     make_keys()
     shutil.copytree(HERE / "node", WORK / "node", dirs_exist_ok=True)
     execute("npm", "install", "--silent", "--ignore-scripts", cwd=WORK / "node")
-    execute("node", "main.js", IMAGE, IMAGE_WITH_VERSION_8, KEYS, cwd=WORK / "node")
+    images = [IMAGE_WITH_OLD_VERSION, IMAGE_WITH_VERSION_8]
+    execute("node", "main.js", *images, KEYS, cwd=WORK / "node")
 
 
 def python():
@@ -446,6 +449,7 @@ def main():
     if not set(names) <= set(parts):
         sys.exit(__doc__)
     WORK.mkdir(parents=True, exist_ok=True)
+    docker("tag", IMAGE, IMAGE_WITH_OLD_VERSION)
     docker("tag", IMAGE, IMAGE_WITH_VERSION_8)
     stop = threading.Event()
     if "Podman" in docker("version") and not Path("/run/systemd/system").exists():
@@ -456,7 +460,7 @@ def main():
             parts[name]()
     finally:
         stop.set()
-        docker("rmi", IMAGE_WITH_VERSION_8)
+        docker("rmi", IMAGE_WITH_OLD_VERSION, IMAGE_WITH_VERSION_8)
     print(f"passed: {', '.join(names)}")
 
 
