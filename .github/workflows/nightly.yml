@@ -90,5 +90,5 @@ jobs:
           persist-credentials: false
       - name: Build the image as a user does, and test it
         run: |
-          docker build --tag "milena:$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)" .
-          interop/image/run.py image scripts
+          docker build --tag milena .
+          interop/image/run.py image scripts tools
