@@ -11,7 +11,7 @@ use milena_protocol::messages::MetadataResponseTopic;
 use tokio::time::timeout;
 
 use super::cluster::cluster;
-use crate::support::{LIMIT, wait_for_metadata};
+use crate::support::{LIMIT, ticks, wait_for_metadata};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn admin_client_and_topic_command_agree() -> Result<()> {
@@ -61,12 +61,21 @@ async fn metadata_contains_all_brokers() -> Result<()> {
     let bootstrap = format!("127.0.0.1:{}", kafka.port(2));
     let admin = Admin::builder(&bootstrap).all_topics().build()?;
     let watch = admin.metadata();
-    let mut view = watch.view();
-    while view.cluster.nodes().len() < kafka.brokers().brokers() {
-        view = timeout(LIMIT, watch.changed(view.version))
-            .await
-            .context("no metadata for all brokers")?;
-    }
+
+    // On a busy machine, Kafka can fence a broker for a moment. Without a refresh, the client would
+    // learn of its return only after metadata.max.age.ms.
+    let complete_view = async {
+        let mut ticks = ticks();
+        let mut view = watch.view();
+        while view.cluster.nodes().len() < kafka.brokers().brokers() {
+            ticks.tick().await;
+            watch.refresh();
+            view = watch.changed(view.version).await;
+        }
+        view
+    };
+    let view = timeout(LIMIT, complete_view).await.context("no metadata for all brokers")?;
+
     let found: Vec<_> =
         view.cluster.nodes().map(|node| (node.host.to_string(), node.port)).collect();
     let wanted: Vec<_> = (1..=3).map(|id| ("127.0.0.1".to_owned(), kafka.port(id))).collect();
