@@ -220,6 +220,19 @@ pub struct Leader {
     pub broker: i32,
 }
 
+/// A broker has learned that it does not lead a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Follower {
+    /// When it was first observed, since the start of the run.
+    pub at: Duration,
+    /// The topic id.
+    pub topic_id: Uuid,
+    /// The partition.
+    pub partition: i32,
+    /// The broker.
+    pub broker: i32,
+}
+
 /// The recorded events of a run.
 #[derive(Debug, Clone, Default)]
 pub struct History {
@@ -262,6 +275,8 @@ pub struct History {
     pub consumer_watermarks: BTreeMap<u32, Vec<Watermark>>,
     /// The observed leaders.
     pub leaders: Vec<Leader>,
+    /// The observed followers.
+    pub followers: Vec<Follower>,
     /// The machines with producers that fill the topic.
     pub producers: BTreeMap<u32, ProducerHistory>,
     /// Offsets that brokers have rejected by mistake.

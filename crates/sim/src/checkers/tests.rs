@@ -6,7 +6,7 @@ use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
 use crate::history::{
-    Content, History, Leader, Read, RecordId, Refused, Sent, Watermark, content_hash,
+    Content, Follower, History, Leader, Read, RecordId, Refused, Sent, Watermark, content_hash,
 };
 
 const TOPIC: Uuid = Uuid([2; 16]);
@@ -157,6 +157,19 @@ fn checker_finds_a_decreased_high_watermark() {
 #[test]
 fn checker_finds_two_leaders_in_one_epoch() {
     finds("two leaders", |history| history.leaders.push(leader(TOPIC, 2)));
+}
+
+#[test]
+fn replaced_leader_is_stale_only_until_it_follows() {
+    let mut history = fine();
+    assert!(!history.was_stale_leader("orders", 1, at(6)), "it has no successor");
+
+    history.leaders.push(Leader { at: at(5), leader_epoch: 1, ..leader(TOPIC, 2) });
+    history.followers.push(Follower { at: at(7), topic_id: TOPIC, partition: 0, broker: 1 });
+    assert!(history.was_stale_leader("orders", 1, at(6)));
+    assert!(!history.was_stale_leader("orders", 1, at(8)), "it knows of its successor");
+    assert!(!history.was_stale_leader("orders", 2, at(6)), "it is the successor");
+    assert!(!history.was_stale_leader("orders", 3, at(6)), "it has never led");
 }
 
 #[test]

@@ -74,16 +74,23 @@ impl History {
         later.any(|leader| leader.topic_id == self.archive.topic_id(topic))
     }
 
-    /// Whether the broker has led a partition of the topic, and another broker has led it in a
-    /// later epoch.
+    /// Whether the broker still took itself for the leader of one of the topic's partitions at this
+    /// time, although another broker has taken that partition over by now.
     #[must_use]
-    pub fn was_replaced_as_leader(&self, topic: &str, broker: i32) -> bool {
-        self.archive.logs_of(topic).any(|(partition, _)| {
-            let mut leaders =
-                self.leaders.iter().filter(|of| (of.topic_id, of.partition) == partition);
-            let newest = leaders.clone().max_by_key(|leader| leader.leader_epoch);
-            leaders.any(|leader| leader.broker == broker)
-                && newest.is_some_and(|newest| newest.broker != broker)
+    pub fn was_stale_leader(&self, topic: &str, broker: i32, at: Duration) -> bool {
+        let topic_id = self.archive.topic_id(topic);
+        let leaders = self.leaders.iter().filter(|leader| leader.topic_id == topic_id);
+
+        leaders.clone().filter(|own| own.broker == broker && own.at <= at).any(|own| {
+            let successor = leaders
+                .clone()
+                .filter(|other| other.partition == own.partition)
+                .max_by_key(|other| other.leader_epoch);
+            let has_stepped_down = self.followers.iter().any(|of| {
+                (of.topic_id, of.partition, of.broker) == (topic_id, own.partition, broker)
+                    && (own.at..at).contains(&of.at)
+            });
+            successor.is_some_and(|successor| successor.broker != broker) && !has_stepped_down
         })
     }
 

@@ -11,8 +11,8 @@ use milena_storage::LogReader;
 
 use super::{Sim, Trigger, client_clock_ms};
 use crate::history::{
-    ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, UnderReplicatedCommit,
-    Watermark,
+    ArchivedLog, Excuse, Follower, ForgottenProducer, History, Leader, Loss, Removal,
+    UnderReplicatedCommit, Watermark,
 };
 use crate::note;
 use crate::plan::TOPIC;
@@ -177,6 +177,9 @@ impl Change<'_> {
         if leads && is_new_role {
             self.sim.trigger(Trigger::Election, broker);
             history.leaders.push(Leader { at, topic_id, partition, leader_epoch, broker });
+        }
+        if !leads && is_new_role {
+            history.followers.push(Follower { at, topic_id, partition, broker });
         }
         if leads
             && (is_new_role || before.is_some_and(|before| before.high_watermark != high_watermark))

@@ -212,7 +212,8 @@ impl WireObserver {
                     let partitions =
                         response.responses.iter().flat_map(|topic| &topic.partition_responses);
                     for partition in partitions {
-                        self.note_refusal(*connection, partition.error_code, &mut history);
+                        let code = partition.error_code;
+                        self.note_refusal(*connection, asked_at, code, &mut history);
                     }
                 }
             }
@@ -233,7 +234,7 @@ impl WireObserver {
             PendingRequest::Init(asked) => asked.note_response(&mut history),
             PendingRequest::Transaction(api) => {
                 if let Some(code) = transaction_error(api, version, frame) {
-                    self.note_refusal(*connection, code, &mut history);
+                    self.note_refusal(*connection, asked_at, code, &mut history);
                 }
             }
             PendingRequest::Fetch(consumer, asked) => {
@@ -265,12 +266,18 @@ impl WireObserver {
         }
     }
 
-    /// Notes a permanent error if it comes from a broker that is no longer the coordinator of
-    /// transactions.
-    fn note_refusal(&self, connection: ConnectionId, code: ErrorCode, history: &mut History) {
+    /// Notes a permanent error if it comes from a broker that was replaced as a coordinator of
+    /// transactions, and did not know that when the request was sent.
+    fn note_refusal(
+        &self,
+        connection: ConnectionId,
+        asked_at: Duration,
+        code: ErrorCode,
+        history: &mut History,
+    ) {
         if !code.is_ok()
             && !code.is_retriable()
-            && history.was_replaced_as_leader(TRANSACTIONS_TOPIC, self.broker(connection))
+            && history.was_stale_leader(TRANSACTIONS_TOPIC, self.broker(connection), asked_at)
         {
             history.transactions.former_coordinator_refusals.push((
                 self.client,
