@@ -19,7 +19,7 @@ use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
     AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
     FetchRequest, FetchResponse, FindCoordinatorResponse, InitProducerIdRequest, ProduceRequest,
-    ProduceResponse, ShareAcknowledgeRequest, ShareFetchRequest,
+    ProduceResponse, ShareAcknowledgeRequest, ShareFetchRequest, TxnOffsetCommitResponse,
 };
 use milena_protocol::{
     ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header,
@@ -162,6 +162,9 @@ impl WireObserver {
                 }
                 Some(PendingRequest::Transaction(api))
             }
+            // The group's coordinator verifies the producer with the transaction's coordinator, and
+            // may still take itself for that.
+            Some(api @ ApiKey::TxnOffsetCommit) => Some(PendingRequest::Transaction(api)),
             Some(ApiKey::FindCoordinator) => Some(PendingRequest::FindCoordinator),
             Some(api) => {
                 let history = &mut self.sim.history();
@@ -292,12 +295,16 @@ impl WireObserver {
     }
 }
 
-/// The error code in a response of a transaction's coordinator.
+/// The error code in the response to one of a transaction's requests to a coordinator.
 fn transaction_error(api: ApiKey, version: i16, frame: &Bytes) -> Option<ErrorCode> {
     Some(match api {
         ApiKey::EndTxn => decode::<EndTxnResponse>(api, version, frame)?.error_code,
         ApiKey::AddOffsetsToTxn => {
             decode::<AddOffsetsToTxnResponse>(api, version, frame)?.error_code
+        }
+        ApiKey::TxnOffsetCommit => {
+            let topics = decode::<TxnOffsetCommitResponse>(api, version, frame)?.topics;
+            topics.first()?.partitions.first()?.error_code
         }
         _ => {
             let topics = decode::<AddPartitionsToTxnResponse>(api, version, frame)?
