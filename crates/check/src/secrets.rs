@@ -4,6 +4,9 @@
 //! A password is recognised by its place: in a URL, after a name such as `PGPASSWORD`, or after the
 //! option of a well-known client. It is then hidden wherever it occurs, because the program and the
 //! shell commands may repeat it in their errors.
+//!
+//! Only the finished texts of a report are changed. The rules see the results as they are, so
+//! hiding cannot affect a verdict.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -18,6 +21,10 @@ use crate::service::ServiceOptions;
 const HIDDEN: &str = "[hidden]";
 /// A shorter password is hidden only in its place, because it would occur in a report by chance.
 const MIN_SECRET_CHARS: usize = 4;
+/// The shortest value of a variable whose name only suggests a secret. `TOKEN_TTL=3600` is none.
+const MIN_VARIABLE_CHARS: usize = 8;
+/// The shortest user in a URL without a password that is taken for a token, as in a Sentry DSN.
+const MIN_URL_TOKEN_CHARS: usize = 16;
 /// The usual passwords of throw-away databases, which are also hidden only in their place. Hiding
 /// each `postgres` in a report would only reveal that this is the password.
 const COMMON_WORDS: [&str; 12] = [
@@ -42,6 +49,7 @@ const ARGUMENTS: &str = r"\s(?:[^|;&]*?\s)?";
 static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     let patterns = [
         r#"://[^\s:/@]*:([^\s/'"]+)@"#.to_owned(),
+        format!(r#"://([^\s:/@?#'"]{{{MIN_URL_TOKEN_CHARS},}}):?@"#),
         r#"\w:([^\s:/'"]+)@(?:tcp|unix)\("#.to_owned(),
         format!(r#"{SECRET_NAME}(?:\s*=|\\?":)\s*{VALUE}"#),
         format!(r"(?:^|\s)--?[\w.-]*{SECRET_NAME}\s+{VALUE}"),
@@ -62,8 +70,16 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 /// A whole argument that sets a secret. Its value can have any characters, because no shell splits
 /// it.
 static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(&format!(r"(?s)^[\w.-]*{SECRET_NAME}=(.+)")).expect("the pattern is a constant")
+    Regex::new(&format!(r"(?s)^[\w.-]*{SECRET_NAME}=.")).expect("the pattern is a constant")
 });
+
+/// The start of an assignment to an environment variable. Only the capitals tell such a variable
+/// from other names in a command, such as the topic in `--feed tokens=tokens.jsonl`.
+static VARIABLE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\b[A-Z0-9_]+=").expect("the pattern is a constant"));
+/// The value at the start of a text.
+static LEADING_VALUE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(&format!("^{VALUE}")).expect("the pattern is a constant"));
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Secrets {
@@ -79,7 +95,13 @@ impl Secrets {
         for (name, value) in check.given.iter().cloned() {
             let is_script =
                 ["observe", "reset", "drive", "break", "repair"].contains(&name.as_str());
-            if is_script { scripts.push(value) } else { arguments.push(value) }
+            match value.split_once('=') {
+                _ if is_script => scripts.push(value),
+                Some((variable, value)) if name == "set-env" => {
+                    arguments.push(assignment(variable, value));
+                }
+                _ => arguments.push(value),
+            }
         }
 
         // Each argument of the program is one word, except for the script after `-c`, which is
@@ -94,7 +116,7 @@ impl Secrets {
         for (name, value) in std::env::vars_os() {
             let value = value.to_string_lossy();
             if !is_ordinary_value(&value) {
-                arguments.push(format!("{}={value}", name.to_string_lossy()));
+                arguments.push(assignment(&name.to_string_lossy(), &value));
             }
         }
 
@@ -107,9 +129,7 @@ impl Secrets {
 
     fn find(arguments: &[String], scripts: &[String]) -> Self {
         let mut values: Vec<&str> = Vec::new();
-        values.extend(
-            arguments.iter().filter_map(|word| Some(ASSIGNMENT.captures(word)?.get(1)?.as_str())),
-        );
+        values.extend(arguments.iter().filter_map(|argument| assigned_secret(argument)));
         for text in arguments.iter().chain(scripts) {
             values.extend(places(text).into_iter().map(|place| &text[place]));
         }
@@ -155,6 +175,27 @@ impl Secrets {
     }
 }
 
+/// Returns an environment variable as an argument, with its name in capitals.
+fn assignment(name: &str, value: &str) -> String {
+    format!("{}={value}", name.to_ascii_uppercase())
+}
+
+/// Returns the value of an argument `NAME=VALUE`, if that is a secret.
+fn assigned_secret(argument: &str) -> Option<&str> {
+    let (name, value) = argument.split_once('=')?;
+    let is_secret = ASSIGNMENT.is_match(argument)
+        || (!name.contains(char::is_whitespace) && is_secret_variable(name, value));
+    is_secret.then_some(value)
+}
+
+/// Whether an environment variable is likely to hold a secret, as `STRIPE_KEY` and
+/// `DB_PASSWORD_PROD` do. `KEY` must be a whole word, because of names such as `KEYSPACE`.
+fn is_secret_variable(name: &str, value: &str) -> bool {
+    let suggests_secret = ["SECRET", "TOKEN", "PASS"].iter().any(|part| name.contains(part))
+        || name.split('_').any(|word| word == "KEY");
+    suggests_secret && value.chars().count() >= MIN_VARIABLE_CHARS && !is_ordinary_value(value)
+}
+
 /// Returns where the text has only the start or the end of a password. Long records and long output
 /// are shortened before they get here, and an ellipsis marks each cut.
 fn pieces_at_cuts(text: &str, password: &str) -> Vec<Range<usize>> {
@@ -174,7 +215,7 @@ fn pieces_at_cuts(text: &str, password: &str) -> Vec<Range<usize>> {
     pieces
 }
 
-/// Whether the value of an inherited variable is no secret, whatever its name suggests. For
+/// Whether the value of a variable is no secret, whatever its name suggests. For
 /// example, `PWD` and `GOOGLE_APPLICATION_CREDENTIALS` hold paths.
 fn is_ordinary_value(value: &str) -> bool {
     let path = Path::new(value);
@@ -202,6 +243,24 @@ fn places(text: &str) -> Vec<Range<usize>> {
         let is_directory = found[0].starts_with("PWD=") && is_ordinary_value(value.as_str());
         if !has_no_value && !is_directory && !is_reference(value.as_str()) {
             places.push(value.range());
+        }
+    }
+
+    places.extend(values_of_secret_variables(text));
+    places
+}
+
+/// Returns where the text sets secret variables, as in `docker run -e STRIPE_KEY=…`.
+fn values_of_secret_variables(text: &str) -> Vec<Range<usize>> {
+    let mut places = Vec::new();
+    for variable in VARIABLE.find_iter(text) {
+        let start = variable.end();
+        let Some(found) = LEADING_VALUE.captures(&text[start..]) else { continue };
+        let Some(value) = found.iter().skip(1).flatten().next() else { continue };
+
+        let name = variable.as_str().trim_end_matches('=');
+        if is_secret_variable(name, value.as_str()) && !is_reference(value.as_str()) {
+            places.push(start + value.start()..start + value.end());
         }
     }
     places
@@ -263,6 +322,52 @@ mod tests {
     }
 
     #[test]
+    fn check_40_variable_is_hidden_if_its_name_suggests_a_secret_and_its_value_is_long() {
+        let secret_names = "KEY STRIPE_KEY KEY_1 SIGNING_KEY_OLD SECRET_KEY_BASE DB_PASSWORD_PROD \
+            PASSCODE TOKENS MY_SECRETS";
+        let other_names = "STRIPE KEYSPACE MONKEY SORT_KEYS A_HOTKEY_B";
+        let places = [
+            "NAME=… ./billing",
+            "docker run --env=NAME='…' image",
+            r#"OPTIONS="NAME=…" ./billing"#,
+        ];
+
+        for (names, suggests_secret) in [(secret_names, true), (other_names, false)] {
+            for name in names.split(' ') {
+                for value in ["sk_1234", "sk_12345"] {
+                    let shown = if suggests_secret && value.len() >= 8 { HIDDEN } else { value };
+                    let inherited = Secrets::find(&[assignment(&name.to_lowercase(), value)], &[]);
+                    assert_eq!(inherited.hide(value), shown, "{name}");
+
+                    for place in places {
+                        let fill = |value| place.replace("NAME", name).replace('…', value);
+                        let secrets = Secrets::find(&[], &[fill(value)]);
+                        assert_eq!(secrets.hide(&fill(value)), fill(shown));
+                        assert_eq!(secrets.hide(value), shown, "{}", fill(value));
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn check_40_user_of_a_url_without_a_password_is_hidden_if_it_is_long() {
+        for place in ["https://…@sentry.example/1", "https://…:@api.example"] {
+            for (user, shown) in
+                [("0123456789abcde", "0123456789abcde"), ("0123456789abcdef", HIDDEN)]
+            {
+                let url = place.replace('…', user);
+                let secrets = Secrets::find(std::slice::from_ref(&url), &[]);
+                assert_eq!(secrets.hide(&url), place.replace('…', shown));
+                assert_eq!(secrets.hide(user), shown);
+            }
+        }
+
+        let url = "postgres://billing_service_user:hunter2@db";
+        assert_eq!(Secrets::default().hide(url), url.replace("hunter2", HIDDEN));
+    }
+
+    #[test]
     fn check_40_whole_value_of_a_secret_argument_is_hidden() {
         let argument = "DB_PASSWORD=it's a & b".to_owned();
         assert_eq!(
@@ -290,6 +395,7 @@ mod tests {
             "--set-env KAFKA_PASSWORD={sasl.password} --feed tokens=tokens.jsonl --key-separator \
              : --password-file /run/a",
             "docker run -p 80:80 postgres:15@sha256:abcd http://api:8080/users/a@b",
+            "STRIPE_KEY=$STRIPE_TEST_KEY TOKEN_MODE=required curl http://accounts.example.org?a@b",
             "password authentication failed; 3 faults passed",
         ];
         for text in texts {

@@ -191,14 +191,24 @@ fn check_40_inherited_secrets_are_hidden_and_ordinary_values_are_not() {
         ("DATABASE_URL", "postgres://billing:canary3@db"),
         ("PRIVATE_KEY", "canary4\ncanary5\n"),
         ("USE_AUTH", "False"),
+        ("STRIPE_KEY", "canary6-6"),
+        ("DB_PASSWORD_PROD", "canary7-7"),
+        ("SENTRY_DSN", "https://canary8-0123456789@sentry.example/1"),
+        ("SECRET_WORD", "undecided"),
     ];
     sandbox.file(
         "service.sh",
-        "echo $API_TOKEN $MYSQL_PWD canary3 $PRIVATE_KEY $USE_AUTH in $PWD; echo PWD=$PWD; exit 1",
+        "echo $STRIPE_KEY $DB_PASSWORD_PROD $SENTRY_DSN $secret_key_base
+        echo $API_TOKEN $MYSQL_PWD canary3 $PRIVATE_KEY $USE_AUTH in $PWD; echo PWD=$PWD; exit 1",
     );
 
-    let script = "milena check --junit r.xml --json r.json --html r.html -- sh service.sh >r.txt";
-    sandbox.run_script(script, &variables);
+    let script = "milena check --set-env secret_key_base=canary9-9 --junit r.xml --json r.json \
+        --html r.html -- sh service.sh >r.txt";
+    let finished = sandbox.run_script(script, &variables);
+
+    // The verdict stays, even if a secret has the same text.
+    assert_eq!(finished.status.code(), Some(3));
+    assert!(read(&sandbox, "r.txt").contains("Verdict: undecided."));
     for name in ["r.txt", "r.xml", "r.json", "r.html"] {
         let report = read(&sandbox, name);
         assert!(!report.contains("canary"), "{report}");
