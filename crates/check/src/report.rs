@@ -9,7 +9,7 @@ use milena_broker::report::{Report, Verdict};
 use serde::Serialize;
 
 use super::outcome::RunOutcome;
-use super::rules::judgement::{Advice, CheckVerdict, Judgement};
+use super::rules::judgement::{Advice, CheckVerdict, Fact, Judgement};
 use super::secrets::Secrets;
 use super::wording::{headline, times};
 use crate::html_report::{HtmlReport, HtmlRun, Remark};
@@ -32,7 +32,8 @@ pub(super) struct CheckReport {
     pub(super) rounds_not_played: BTreeMap<String, Vec<&'static str>>,
     /// The runs that have no verdict yet. Only an interruption or an error leaves any at the end.
     pub(super) unfinished: Vec<&'static str>,
-    /// What looks wrong in the runs without faults, although it does not change the verdict.
+    /// What looks wrong in the runs without faults, or what the faults find only by chance. It does
+    /// not change the verdict.
     pub(super) warnings: Vec<String>,
     /// The parts of the program's work that no run has compared.
     pub(super) not_compared: Vec<String>,
@@ -175,8 +176,14 @@ impl RunReport {
         time: Duration,
         secrets: &Secrets,
     ) -> Self {
-        let RunOutcome { scenario, description, judgement, stops, rounds, .. } = outcome;
+        let RunOutcome { scenario, description, mut judgement, stops, rounds, .. } = outcome;
         let are_all_stops = rounds.iter().all(|round| round.action.stops_program());
+
+        // The check ends the program's session after every kill. The user needs to know that only
+        // to understand a failure.
+        if judgement.verdict != CheckVerdict::Failed {
+            judgement.facts.retain(|fact| !matches!(fact, Fact::Expired(_)));
+        }
 
         let mut run = Self {
             scenario,
@@ -296,11 +303,12 @@ fn html_verdict(verdict: CheckVerdict) -> Verdict {
 #[cfg(test)]
 mod tests {
     use CheckVerdict::{Failed, Passed, Undecided};
+    use milena_broker::internal::ExpiredSessions;
 
     use super::super::junit::JunitReport;
     use super::*;
     use crate::rules::items::Excerpt;
-    use crate::rules::judgement::{Fact, Source};
+    use crate::rules::judgement::Source;
 
     fn report(verdicts: &[CheckVerdict]) -> CheckReport {
         let run = |&verdict| RunReport { scenario: "outage", verdict, ..Default::default() };
@@ -356,6 +364,26 @@ mod tests {
             JunitReport(&[&check]).to_string(),
         ] {
             assert!(text.contains("No commits."), "{text}");
+        }
+    }
+
+    #[test]
+    fn check_57_ended_sessions_are_shown_only_with_a_failure() {
+        for verdict in [Passed, Undecided, Failed] {
+            let facts = vec![Fact::Expired(ExpiredSessions { members: 2, transactions: 0 })];
+            let judgement = Judgement { verdict, facts, ..Judgement::default() };
+            let outcome = RunOutcome { judgement, ..RunOutcome::default() };
+            let run = RunReport::new(outcome, "milena check", Duration::ZERO, &Secrets::default());
+
+            let check = CheckReport { runs: vec![run], ..CheckReport::default() };
+            for text in [
+                check.runs[0].to_string(),
+                check.to_html(),
+                serde_json::to_string(&check).unwrap(),
+                JunitReport(&[&check]).to_string(),
+            ] {
+                assert_eq!(text.contains("ended a session"), verdict == Failed, "{text}");
+            }
         }
     }
 
