@@ -45,6 +45,8 @@ PYTHON_LIBRARIES = {
 }
 JAVA_SERVICES = {"streams": "StreamsService", "spring-boot": "SpringBootService"}
 EXIT_CODES = {"passed": 0, "failed": 1, "undecided": 3}
+# A part of the warning that a check with --observe and without --dependency must print.
+WRITES_NOT_HELD = "is found only by chance"
 
 FEED = ["--feed", "orders=orders.jsonl"]
 RESET = [*FEED, "--reset", "rm -f shop.db shop.db-journal"]
@@ -116,7 +118,8 @@ class Service:
     # For a check that must be undecided: an option that its advice must offer, or the cause that it
     # must name.
     offer: str = ""
-    # A part of the warning that the check must print. A sound service without one must get none.
+    # A part of the warning that the check must print about the service itself. A sound service
+    # without one must get none.
     warning: str = ""
     # The names of its servers, and the statements or the file that create its tables in PostgreSQL.
     dependencies: list = ()
@@ -512,6 +515,16 @@ def run_in(directory, service, command):
         ).returncode
 
 
+def has_right_warnings(service, warnings):
+    expected = [service.warning] if service.warning else []
+    if "--observe" in service.options and not service.dependencies:
+        expected.append(WRITES_NOT_HELD)
+    has_all = all(any(part in warning for warning in warnings) for part in expected)
+    if service.warning:
+        return has_all
+    return has_all and len(warnings) == len(expected)
+
+
 def check(service, args, servers):
     """Returns whether the check of the service did what it must."""
     directory, started_at = WORK / (args.label or args.task) / service.name, time.monotonic()
@@ -538,7 +551,7 @@ def check(service, args, servers):
         if code in EXIT_CODES.values()
         else {"runs": [], "warnings": []}
     )
-    runs, warnings = report["runs"], " ".join(report["warnings"])
+    runs, warnings = report["runs"], report["warnings"]
     results = [
         f"{run['scenario']} {run['verdict']} ({run['missing']} missing)"
         for run in runs
@@ -553,12 +566,8 @@ def check(service, args, servers):
         is_right = is_right and any(
             service.offer in text for run in runs for text in [*run["advice"], *run["facts"]]
         )
-    if (
-        args.task == "collection"
-        and code == 0
-        and (service.warning not in warnings or (warnings and not service.warning))
-    ):
-        results.append(f"the warnings are: {warnings or 'none'}")
+    if args.task == "collection" and code == 0 and not has_right_warnings(service, warnings):
+        results.append(f"the warnings are: {' '.join(warnings) or 'none'}")
         is_right = False
     if service.damage and code == 1:
         facts = [fact for run in runs if run["scenario"] == service.fault for fact in run["facts"]]

@@ -51,7 +51,7 @@ pub(super) struct Checker {
     pub(super) setup: Arc<Setup>,
     progress: Arc<Progress>,
     pub(super) profile: Profile,
-    /// What looks wrong in the runs without faults.
+    /// Complete once the reference is established.
     pub(super) warnings: Vec<Warning>,
     guarantee: Guarantee,
     compare: CompareOptions,
@@ -148,6 +148,11 @@ impl Checker {
         let mut outcome = Self::new_outcome(None);
         let mut established = self.run_references(&mut outcome).await;
         if matches!(established, Ok(true)) {
+            let args = &self.setup.args;
+            if args.observe.is_some() && args.dependencies.is_empty() && self.setting().can_compare
+            {
+                self.warnings.push(Warning::WritesNotHeld);
+            }
             established = self.count_steps(&mut outcome).await.map(|()| true);
         }
 

@@ -631,6 +631,11 @@ impl fmt::Display for Warning {
                 commit only full batches.",
                 HumanCount(*records)
             ),
+            Self::WritesNotHeld => f.write_str(
+                "The check cannot hold the writes whose results --observe prints, so a commit that \
+                comes too early is found only by chance. If they go to a database server or an \
+                API, add --dependency NAME=HOST:PORT, and let the program connect to {NAME}.",
+            ),
         }
     }
 }

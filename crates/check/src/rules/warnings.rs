@@ -1,4 +1,5 @@
-//! [`Warning`]: what looks wrong in the runs without faults.
+//! [`Warning`]: what the user must know besides the verdict. Most warnings say what looks wrong in
+//! the runs without faults.
 //!
 //! These runs define the right result, so a mistake that needs no fault would become a part of the
 //! reference. Only the user knows whether it is one. A program may write a record twice on purpose,
@@ -23,6 +24,9 @@ pub(crate) enum Warning {
     NoCommits,
     /// With the number of records at the end of the input that were not committed.
     UncommittedEnd(u64),
+    /// The lines of `--observe` are compared, but no proxy can hold the writes behind them. A crash
+    /// then has to fall between an early commit and its write, which may be milliseconds apart.
+    WritesNotHeld,
 }
 
 /// Returns the warnings about the results of the runs without faults, which need not agree. Each is

@@ -59,6 +59,7 @@ fn check_16_rows_that_a_crash_repeats_fail_the_check() {
     for expected in [
         "100 records in; out: 100 observed lines.",
         "Duplicate observed lines",
+        "The cluster ended a session",
         "--scenario crash-before-commit --seed 7 -- sh",
     ] {
         assert!(
@@ -71,6 +72,24 @@ fn check_16_rows_that_a_crash_repeats_fail_the_check() {
         json["runs"][1]["duplicates"].as_u64() > Some(0) && json["runs"][1]["missing"] == 0,
         "{text}"
     );
+}
+
+#[test]
+fn check_56_pass_says_in_each_report_that_the_observed_writes_were_not_held() {
+    let sandbox = Sandbox::new();
+    let reports = words("--json=report.json --html=report.html --junit=report.xml");
+    let scripts = ["--reset", ": > rows", "--observe", "sort -u rows"];
+    let (code, text) = check_rows(&sandbox, &[&reports[..], &scripts].concat());
+    assert_eq!(code, Some(0), "{text}");
+
+    let read = |name| std::fs::read_to_string(sandbox.data().with_file_name(name)).unwrap();
+    for report in [&text, &read("report.json"), &read("report.html"), &read("report.xml")] {
+        assert!(!report.contains("ended a session"), "{report}");
+        for expected in ["too early is found only by chance", "add --dependency NAME=HOST:PORT"] {
+            assert!(report.contains(expected), "{expected}: {report}");
+        }
+    }
+    assert!(text.contains("{NAME}.\nVerdict: passed, with a warning."), "{text}");
 }
 
 /// The confirmation has the same additional record as the run with the fault, and its program
@@ -153,6 +172,7 @@ fn check_33_retry_that_is_not_idempotent_fails_at_its_step() {
         finished.stderr.contains("dependency-loses-response has FAILED: Duplicate observed lines"),
         "{text}"
     );
+    assert!(!text.contains("only by chance"), "{text}");
 }
 
 #[test]
