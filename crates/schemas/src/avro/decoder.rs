@@ -353,9 +353,15 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         visitor.visit_enum(StrDeserializer::new(default.unwrap_or(symbol)))
     }
 
-    /// Types such as `Uuid` choose between text and bytes with this.
+    /// Types such as `Uuid` choose between text and bytes with this. They ask before they read, so
+    /// for a union, this looks ahead at the branch that the data selects.
     fn is_human_readable(&self) -> bool {
-        matches!(self.node.kind, Kind::String)
+        let Kind::Union(branches) = &self.node.kind else {
+            return matches!(self.node.kind, Kind::String);
+        };
+
+        let mut ahead = *self.input;
+        ahead.choice(branches).is_ok_and(|(_, id)| matches!(self.nodes[*id].kind, Kind::String))
     }
 
     forward_to_deserialize_any! {

@@ -2,6 +2,7 @@
 //! same rules on random schemas.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use milena::producer::Serializer;
 use milena::{BoxError, Record};
@@ -77,6 +78,24 @@ async fn schemas_13_new_branch_does_not_turn_a_payment_into_a_failure() -> TestR
     let old = json!(["Created", "Paid"].map(event));
     let new = json!(["Created", "Failed", "Paid"].map(event));
     assert_eq!(write(&serializer(&old, &new)?, &Event::Paid(Paid { id: 1 })).await?, [4, 2]);
+    Ok(())
+}
+
+/// Like a `Uuid`, an address asks the deserializer whether to expect text or bytes.
+#[test]
+fn schemas_03_type_with_two_forms_is_read_after_its_field_became_nullable() -> TestResult {
+    let text = [&[18][..], b"127.0.0.1"].concat();
+    let bytes = [127, 0, 0, 1];
+    let fixed = json!({"type": "fixed", "name": "Ip", "size": 4});
+
+    for (writer, data) in [
+        (json!("string"), text.clone()),
+        (json!(["null", "string"]), [&[2], &text[..]].concat()),
+        (json!([fixed, "string"]), [&[2], &text[..]].concat()),
+        (json!([fixed, "string"]), [&[0], &bytes[..]].concat()),
+    ] {
+        assert_eq!(read::<Ipv4Addr>(&writer, &data)?, Ipv4Addr::LOCALHOST, "{writer}");
+    }
     Ok(())
 }
 
