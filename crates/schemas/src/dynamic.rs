@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::parsed::ParsedSchema;
 use crate::registry::SchemaRegistry;
 use crate::schema::{Format, Version};
-use crate::typed::ReadableRecord;
+use crate::typed::{ReadableRecord, wait_for_schema};
 use crate::wire::{Framed, SchemaId, data_of, header_name, in_record};
 
 /// The schema with which a key or a value was read. All fields are `None` for a null.
@@ -83,7 +83,7 @@ impl JsonDecoder {
         let start = out.len();
         let result = match (&self.0, framed) {
             (Source::Registry(registry), Ok(framed)) => {
-                let known = registry.known_schema(framed.id).await;
+                let known = wait_for_schema(original, registry.known_schema(framed.id)).await;
                 let printed = known.and_then(|known| {
                     let schema = known.parsed.as_ref().map_err(Error::clone)?;
                     let printed = print_framed(schema, &framed, None, out)?;

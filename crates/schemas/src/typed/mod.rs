@@ -21,3 +21,4 @@ pub use json::{JsonDeserializer, JsonSerializer};
 #[cfg(feature = "protobuf")]
 pub use protobuf::{ProtobufDeserializer, ProtobufSerializer};
 pub use readable_record::ReadableRecord;
+pub(crate) use readable_record::wait_for_schema;

@@ -10,8 +10,8 @@ pub trait ReadableRecord: Sync {
     /// Returns the record as a consumer would get it.
     fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord>;
 
-    /// Called when a deserializer has failed. A share consumer then releases the record, unless the
-    /// program acknowledges it.
+    /// Called when a deserializer has failed, or was dropped while it waited for the registry. A
+    /// share consumer then releases the record, unless the program acknowledges it.
     fn note_unreadable(&self) {}
 }
 
@@ -54,4 +54,28 @@ impl ReadableRecord for milena_broker::StoredRecord {
         record.headers.clone_from(&self.headers);
         Cow::Owned(record)
     }
+}
+
+/// Waits for the schema of a record, and marks the record as unreadable if the wait is dropped.
+///
+/// A program that limits a read with a timeout gets no error from the deserializer. If it continued
+/// with the next record, a share consumer would accept this one, although it was never read.
+pub(crate) async fn wait_for_schema<T>(
+    record: &impl ReadableRecord,
+    schema: impl Future<Output = T>,
+) -> T {
+    struct Waiting<'a, R: ReadableRecord>(Option<&'a R>);
+
+    impl<R: ReadableRecord> Drop for Waiting<'_, R> {
+        fn drop(&mut self) {
+            if let Some(record) = self.0 {
+                record.note_unreadable();
+            }
+        }
+    }
+
+    let mut waiting = Waiting(Some(record));
+    let result = schema.await;
+    waiting.0.take();
+    result
 }

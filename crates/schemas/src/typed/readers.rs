@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use milena::engines::{self, Activity, Warnings};
 use milena::record::Part;
 
-use super::readable_record::ReadableRecord;
+use super::readable_record::{ReadableRecord, wait_for_schema};
 use crate::error::{Error, ErrorKind, Result};
 use crate::parsed::ParsedSchema;
 use crate::registry::{Cache, SchemaRegistry, Weighted};
@@ -97,7 +97,8 @@ impl<P: ReadState> Readers<P> {
         }
 
         // Boxed, so that the future of the common case stays small.
-        Box::pin(self.wait_for(framed.id)).await.and_then(|reader| read(&reader)).map_err(fail)
+        let reader = Box::pin(wait_for_schema(original, self.wait_for(framed.id))).await;
+        reader.and_then(|reader| read(&reader)).map_err(fail)
     }
 
     /// Waits for a schema while the registry is down, for up to `max_wait`. An immediate error
@@ -180,7 +181,8 @@ macro_rules! deserializer_methods {
         ///
         /// With a known schema, the future is ready at once. Otherwise it gets the schema, and
         /// **waits while the registry is down** or denies the request, with a warning in the log.
-        /// It can be dropped at any time.
+        /// It can be dropped at any time. If it was waiting, a share consumer releases the record,
+        /// as it does after an error.
         ///
         /// # Errors
         /// The record is at fault: it is null, has no schema id or an unknown one, is truncated, or
@@ -208,7 +210,8 @@ macro_rules! deserializer_methods {
         }
 
         /// Fails instead of sending more requests, if the registry is still down after this time.
-        /// By default there is no limit.
+        /// By default there is no limit. A request that hangs still lasts until its own timeout,
+        /// such as `http.read.timeout.ms`.
         ///
         /// The program must then not skip a record whose error [is
         /// unavailable](crate::Error::is_unavailable). A processor never does.

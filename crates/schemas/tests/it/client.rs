@@ -1,5 +1,6 @@
 //! The client with a scripted registry: its requests, its cache, and outages.
 
+use std::borrow::Cow;
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
@@ -9,11 +10,12 @@ use std::time::Duration;
 use milena::consumer::OffsetReset;
 use milena::processor::{Backoff, HandlerError, Order};
 use milena::producer::Serializer;
-use milena::{Consumer, GroupConsumer, Producer, Record, TopicPartition};
+use milena::{Consumer, ConsumerRecord, GroupConsumer, Producer, Record, TopicPartition};
 use milena_broker::EmbeddedCluster;
-use milena_schemas::dynamic::JsonEncoder;
+use milena_schemas::dynamic::{JsonDecoder, JsonEncoder};
 use milena_schemas::{
-    AvroDeserializer, AvroSerializer, ErrorKind, Format, Part, Schema, SchemaRegistry, Version,
+    AvroDeserializer, AvroSerializer, ErrorKind, Format, Part, ReadableRecord, Schema,
+    SchemaRegistry, Version,
 };
 use milena_security::tls::{SslSettings, provider};
 use milena_server_security::CertificateAuthority;
@@ -358,6 +360,46 @@ async fn schemas_17_next_url_replaces_one_that_is_down() -> TestResult {
     registry.subjects().await?;
     registry.subjects().await?;
     assert_eq!([down, up].map(|server| server.requests().len()), [1, 2]);
+    Ok(())
+}
+
+/// A timeout drops the read. A share consumer would accept the record with its next poll, unless it
+/// learns that the record was not read.
+#[tokio::test]
+async fn share_06_read_that_is_dropped_while_it_waits_counts_as_failed() -> TestResult {
+    struct Watched(ConsumerRecord, AtomicUsize);
+
+    impl ReadableRecord for Watched {
+        fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord> {
+            Cow::Borrowed(&self.0)
+        }
+
+        fn note_unreadable(&self) {
+            self.1.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    let (release, released) = mpsc::channel();
+    let server = ScriptedRegistry::start(move |_| {
+        released.recv().expect("the test runs");
+        int_schema()
+    });
+    let registry = SchemaRegistry::new(&server.url)?;
+    let typed = AvroDeserializer::new(&registry);
+    let dynamic = JsonDecoder::new(&registry);
+    let [first, second] = [1, 2].map(|id| Watched(record(&with_id(id, b"\x06")), 0.into()));
+
+    assert!(poll_once(typed.value::<i32>(&first)).is_pending());
+    assert_eq!(first.1.swap(0, Ordering::Relaxed), 1);
+    assert!(poll_once(dynamic.decode(&first, Part::Value, &mut Vec::new())).is_pending());
+    assert_eq!(first.1.swap(0, Ordering::Relaxed), 1);
+
+    // A wait that ends with the schema is no failure.
+    release.send(())?;
+    release.send(())?;
+    typed.value::<i32>(&first).await?;
+    dynamic.decode(&second, Part::Value, &mut Vec::new()).await?;
+    assert_eq!([first, second].map(|watched| watched.1.into_inner()), [0, 0]);
     Ok(())
 }
 
