@@ -96,6 +96,8 @@ struct Resolution {
     seen: Vec<Reference>,
     open: Vec<Reference>,
     texts: Vec<(String, String)>,
+    /// The references that were left out, because an earlier one has their name.
+    shadowed: Vec<Reference>,
 }
 
 fn subject_path(subject: &str) -> String {
@@ -318,10 +320,7 @@ impl SchemaRegistry {
     pub async fn parse(&self, schema: &Schema) -> Result<ParsedSchema> {
         let mut resolution = Resolution::default();
         self.resolve(schema, &mut resolution).await?;
-        let format = schema.format;
-        let text = schema.text.clone();
-        self.blocking(move || ParsedSchema::parse_registered(format, &text, &resolution.texts))
-            .await
+        self.parse_resolved(schema, resolution).await
     }
 
     /// Registers the references of a local schema, such as the imports of a `.proto` file, each
@@ -376,6 +375,44 @@ impl SchemaRegistry {
         self.worker()
             .run(async move { tokio::task::spawn_blocking(work).await.map_err(stopped)? })
             .await
+    }
+
+    /// Like [`parse`](Self::parse), for a program's own schema that will determine the bytes of its
+    /// records. Fails if Avro's references lead to two schemas for one name.
+    ///
+    /// Suppose that an order refers to version 2 of `Address`, and to a `Customer` that still
+    /// refers to version 1. Java's client then uses the first one for both, and Python's the last.
+    /// A registry can also return the references in another order than the program has. Avro's data
+    /// has no field names, so a reader with the other version gets wrong values without an error.
+    pub(crate) async fn parse_unambiguous(&self, schema: &Schema) -> Result<ParsedSchema> {
+        let mut resolution = Resolution::default();
+        self.resolve(schema, &mut resolution).await?;
+        if schema.format != Format::Avro {
+            return self.parse_resolved(schema, resolution).await;
+        }
+
+        for other in &resolution.shadowed {
+            let Some(first) = resolution.seen.iter().find(|seen| seen.name == other.name) else {
+                continue;
+            };
+
+            // Two subjects can have the same schema.
+            if self.get_reference(first).await?.schema != self.get_reference(other).await?.schema {
+                return Err(Error::invalid_schema(format_args!(
+                    "the references lead to two schemas for `{}`, version {} of `{}` and version \
+                     {} of `{}`: make them all refer to the same version",
+                    first.name, first.version, first.subject, other.version, other.subject
+                )));
+            }
+        }
+
+        self.parse_resolved(schema, resolution).await
+    }
+
+    async fn parse_resolved(&self, schema: &Schema, found: Resolution) -> Result<ParsedSchema> {
+        let format = schema.format;
+        let text = schema.text.clone();
+        self.blocking(move || ParsedSchema::parse_registered(format, &text, &found.texts)).await
     }
 
     pub(crate) async fn known_schema(&self, id: SchemaId) -> Result<Arc<KnownSchema>> {
@@ -438,6 +475,20 @@ impl SchemaRegistry {
         })
     }
 
+    async fn get_reference(&self, reference: &Reference) -> Result<Stored> {
+        let Reference { name, subject, version } = reference;
+        let (version, query) = if *version < 0 {
+            (Version::Latest, "")
+        } else {
+            (Version::Number(*version), "?deleted=true")
+        };
+
+        self.get_version(subject, version, query).await.map_err(|error| {
+            let kind = if error.is_unavailable() { error.kind() } else { ErrorKind::InvalidSchema };
+            error.with_kind(kind).context(format_args!("reference `{name}`"))
+        })
+    }
+
     async fn call<T: DeserializeOwned + Send + 'static>(
         &self,
         method: &'static str,
@@ -460,7 +511,7 @@ impl SchemaRegistry {
     }
 
     /// Adds the texts of the direct and indirect references, each after its own. If two versions
-    /// have the same name, the first one wins.
+    /// have the same name, the first one wins, as in Java.
     fn resolve<'a>(
         &'a self,
         schema: &'a Schema,
@@ -468,13 +519,16 @@ impl SchemaRegistry {
     ) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>> {
         Box::pin(async move {
             for reference in &schema.references {
-                let Reference { name, subject, version } = reference;
+                let name = &reference.name;
                 if found.open.contains(reference) {
                     return Err(Error::invalid_schema(format_args!(
                         "the references form a cycle at `{name}`"
                     )));
                 }
-                if found.seen.iter().any(|seen| seen.name == *name) {
+                if let Some(first) = found.seen.iter().find(|seen| seen.name == *name) {
+                    if first != reference && found.shadowed.len() < REFERENCES_MAX {
+                        found.shadowed.push(reference.clone());
+                    }
                     continue;
                 }
                 if found.seen.len() >= REFERENCES_MAX {
@@ -486,20 +540,7 @@ impl SchemaRegistry {
                     )));
                 }
 
-                let (version, query) = if *version < 0 {
-                    (Version::Latest, "")
-                } else {
-                    (Version::Number(*version), "?deleted=true")
-                };
-                let stored: Stored =
-                    self.get_version(subject, version, query).await.map_err(|error| {
-                        let kind = if error.is_unavailable() {
-                            error.kind()
-                        } else {
-                            ErrorKind::InvalidSchema
-                        };
-                        error.with_kind(kind).context(format_args!("reference `{name}`"))
-                    })?;
+                let stored = self.get_reference(reference).await?;
                 check_size(&stored.schema.text, &found.texts)?;
 
                 found.seen.push(reference.clone());

@@ -114,7 +114,11 @@ impl Source {
     async fn load<P: WriteState>(self, topic: String, part: Part) -> Result<Writer<P>> {
         let Self { registry, schema, message } = self;
         let settings = registry.settings();
-        let own = registry.parse(&schema).await?;
+        let own = if settings.uses_latest_version {
+            registry.parse(&schema).await?
+        } else {
+            registry.parse_unambiguous(&schema).await?
+        };
 
         let name = own.codec().record_name(&own.codec().find_message(message.as_deref())?);
         let name = name.ok_or_else(|| {

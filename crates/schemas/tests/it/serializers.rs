@@ -257,6 +257,48 @@ async fn schemas_02_settings_choose_the_version() -> TestResult {
     Ok(())
 }
 
+/// `Customer` refers to version 1 of `Address`, and the order refers to an `Address` of its own
+/// choice. The registry gives both orders of these references the same id.
+#[tokio::test]
+async fn schemas_19_serializer_refuses_two_versions_of_one_avro_type() -> TestResult {
+    let schema = |name, fields| {
+        let text = json!({"type": "record", "name": name, "fields": fields});
+        Schema::new(Format::Avro, text.to_string())
+    };
+    let zip = json!({"name": "zip", "type": "int"});
+    let floor = json!({"name": "floor", "type": "int", "default": 9});
+    let customer = schema("Customer", json!([{"name": "home", "type": "Address"}]));
+    let order = schema("Order", json!([{"name": "by", "type": "Customer"}]));
+
+    let cluster = cluster().await?;
+    let registry = client(&cluster, &[])?;
+    registry.register("address", &schema("Address", json!([zip]))).await?;
+    registry.register("address", &schema("Address", json!([floor, zip]))).await?;
+    registry.register("copy", &schema("Address", json!([zip]))).await?;
+    registry.register("customer", &customer.reference("Address", "address", 1)).await?;
+
+    let value = json!({"by": {"home": {"zip": 1}}});
+    for (subject, version, is_same) in
+        [("address", 1, true), ("copy", 1, true), ("address", 2, false)]
+    {
+        let mut order = (order.clone())
+            .reference("Customer", "customer", 1)
+            .reference("Address", subject, version);
+
+        for _ in 0..2 {
+            let written = write(&AvroSerializer::new(&registry, order.clone())?, "t", &value).await;
+            if is_same {
+                let reader = AvroDeserializer::new(&registry);
+                assert_eq!(reader.value::<serde_json::Value>(&written?).await?, value);
+            } else {
+                assert_error(written, "two schemas for `Address`");
+            }
+            order.references.reverse();
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn schemas_10_value_that_does_not_fit_names_its_field() -> TestResult {
     let cluster = cluster().await?;
