@@ -251,22 +251,20 @@ impl SchemaRegistry {
         version: Option<Version>,
         permanent: bool,
     ) -> Result<Vec<i32>> {
-        // After the soft delete, `latest` would refer to a different version, so the permanent
-        // delete uses the number.
-        let version = match self.send_delete(subject, version, "").await {
-            Ok(deleted) if permanent => {
-                version.and(deleted.first().copied().map(Version::Number)).or(version)
-            }
-            // The subject or version may be soft-deleted already.
-            Err(error)
-                if permanent
-                    && error.kind() == ErrorKind::NotFound
-                    && version != Some(Version::Latest) =>
-            {
-                version
-            }
-            result => return result,
+        // A request must mean the same when it is sent again. If a server deletes `latest` and its
+        // response is lost, the next URL would delete the version before that one too.
+        let version = match version {
+            Some(Version::Latest) => Some(self.version(subject, Version::Latest).await?.version),
+            Some(Version::Number(number)) => Some(number),
+            None => None,
         };
+
+        match self.send_delete(subject, version, "").await {
+            Ok(_) if permanent => {}
+            // The subject or version may be soft-deleted already.
+            Err(error) if permanent && error.kind() == ErrorKind::NotFound => {}
+            result => return result,
+        }
 
         self.send_delete(subject, version, "?permanent=true").await
     }
@@ -274,7 +272,7 @@ impl SchemaRegistry {
     async fn send_delete(
         &self,
         subject: &str,
-        version: Option<Version>,
+        version: Option<i32>,
         query: &str,
     ) -> Result<Vec<i32>> {
         let path = subject_path(subject);

@@ -363,6 +363,36 @@ async fn schemas_17_next_url_replaces_one_that_is_down() -> TestResult {
     Ok(())
 }
 
+/// Both servers share their versions. The first one deletes, but its response is lost.
+#[tokio::test]
+async fn schemas_17_next_url_does_not_delete_a_second_version() -> TestResult {
+    for is_permanent in [false, true] {
+        let active = Arc::new(Mutex::new(vec![1, 2, 3]));
+        let [first, second] = [504, 200].map(|delete_status| {
+            let active = Arc::clone(&active);
+            ScriptedRegistry::start(move |request| {
+                let mut active = active.lock().expect("no panic");
+                let named = request.split(['/', '?', ' ']).find_map(|part| part.parse().ok());
+                let version: i32 = named.or(active.last().copied()).expect("a version");
+                if request.starts_with("GET") {
+                    let body = json!({"id": 1, "subject": "s", "version": version, "schema": "{}"});
+                    return json(200, &body);
+                }
+
+                active.retain(|other| *other != version);
+                (delete_status, version.to_string())
+            })
+        });
+
+        let registry = SchemaRegistry::new(&format!("{},{}", first.url, second.url))?;
+        let deleted = registry.delete("s", Some(Version::Latest), is_permanent).await?;
+
+        assert_eq!(*active.lock().expect("no panic"), [1, 2]);
+        assert_eq!(deleted, [3]);
+    }
+    Ok(())
+}
+
 /// A timeout drops the read. A share consumer would accept the record with its next poll, unless it
 /// learns that the record was not read.
 #[tokio::test]
