@@ -4,6 +4,7 @@ import { html, render, useLayoutEffect } from './vendor/preact.js';
 import { about } from './lib/api.js';
 import { handleKey } from './lib/keys.js';
 import { useLive, useLiveStream } from './lib/live.js';
+import { dropRepeatedClick, dropRepeatedEnter } from './lib/repeats.js';
 import { adjust, followLink, route } from './lib/router.js';
 import { theme, zone } from './lib/store.js';
 import { BrokerPage, ClusterPage } from './pages/cluster.js';
@@ -50,6 +51,8 @@ function App() {
 
 // The cookie has the token now. A copied address must not have it.
 if (route.value.query.token) adjust({ token: null });
+document.addEventListener('click', dropRepeatedClick, { capture: true });
+document.addEventListener('keydown', dropRepeatedEnter, { capture: true });
 document.addEventListener('click', followLink);
 document.addEventListener('keydown', handleKey);
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('app')));

@@ -44,11 +44,11 @@ export function FaultsPage() {
         ${DURATIONS.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
       </select>
       <button onClick=${() => saveReport(state)}>Save as report</button>
-      <button class="primary" onClick=${() => run(() => heal(state.brokers))}>Heal everything</button>
+      <button class="primary" data-writes onClick=${() => run(() => heal(state.brokers))}>Heal everything</button>
     <//>
     <${ErrorText} error=${error ?? (state.probe_error && { message: `The probe cannot start: ${state.probe_error}` })} />
     ${result?.note && html`<p class="notice">Note: ${result.note}.</p>`}
-    <div class="card breakers">
+    <div class="card breakers" data-writes>
       <div class="pad"><${Network} state=${state} send=${send} /></div>
       <${Table} label="Brokers" columns=${['Broker', 'State', '#Leads', 'Break it']}>
         ${state.brokers.map((broker) => html`

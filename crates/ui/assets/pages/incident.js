@@ -26,7 +26,7 @@ export function IncidentPage() {
         <option value="10">Ten times as fast</option>
       </select>
       ${play?.verdict && !running && html`<a class="button" href=${api(['incident.svg'])} download="incident.svg">Save as SVG</a>`}
-      <button class="primary" aria-disabled=${!!running} onClick=${start}>${running ? 'Playing…' : `Play${play ? ' again' : ''}, ${50 / speed} s`}</button>
+      <button class="primary" data-writes aria-disabled=${!!running} onClick=${start}>${running ? 'Playing…' : `Play${play ? ' again' : ''}, ${50 / speed} s`}</button>
     <//>
     <${ErrorText} error=${error ?? (message && { message })} />
     <${Card}>

@@ -31,7 +31,7 @@ export function Scenarios({ faults }) {
           <option value="">on all topics</option>
           ${[...new Set([PROBE_TOPIC, ...topics.map(({ name }) => name)])].map((name) => html`<option value=${name}>on ${name}</option>`)}
         </select>
-        <button aria-disabled=${Boolean(playing)} onClick=${start}>Play</button>
+        <button data-writes aria-disabled=${Boolean(playing)} onClick=${start}>Play</button>
         <span class="muted" role="status">${playing ? `Playing ${playing.scenario}…` : scenarios.find(({ name }) => name === scenario)?.description}</span>
       </div>
       <${ErrorText} kind="pad ruled" error=${list.error ?? play.error} />

@@ -73,7 +73,7 @@ export const Command = ({ line }) => html`
 
 /** A button that changes the cluster. If it cannot, it says why (ui_30). */
 export const WriteButton = ({ children, ...rest }) => html`
-  <button type="button" ...${rest} ...${about.writable ? {} : { disabled: true, title: 'The cluster is read-only. Start with --allow-writes.' }}>
+  <button type="button" data-writes ...${rest} ...${about.writable ? {} : { disabled: true, title: 'The cluster is read-only. Start with --allow-writes.' }}>
     ${children}
   </button>`;
 

@@ -48,7 +48,7 @@ export function DialogForm({ action, onSubmit, isReady = true, command, children
     <form class="form" onSubmit=${submit}>
       ${children}
       <${ErrorText} error=${error} />
-      <div class="row"><span class="grow" /><button class="primary" disabled=${isBusy || !isReady}>${action}</button></div>
+      <div class="row"><span class="grow" /><button class="primary" data-writes disabled=${isBusy || !isReady}>${action}</button></div>
     </form>
     ${command && html`<${Command} line=${command} />`}`;
 }

@@ -1,0 +1,77 @@
+// Writes with a double click, and from a page or a server whose knowledge has become stale.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { api, button, eventually, expectCount, expectText, field, milena, open, parseLines, quakes, request, rowsOf, schemaful, startBroker, startUi, visit } from './support.js';
+
+const produceButton = (page) => button(page.locator('aside'), 'Produce');
+
+/** Returns a list that collects the bodies of the page's POST requests. */
+function watchWrites(page) {
+  const writes = [];
+  page.on('request', (sent) => sent.method() === 'POST' && writes.push(sent.postDataJSON()));
+  return writes;
+}
+
+/** The second half of a double click. The test chooses its moment, which is after the first half has had its effect. */
+async function clickAgain(locator) {
+  await locator.hover();
+  await locator.page().mouse.down({ clickCount: 2 });
+  await locator.page().mouse.up({ clickCount: 2 });
+}
+
+test('ui_44_double_click_and_held_key_produce_once', async () => {
+  const ui = await quakes();
+  await ui.createTopic('once', [], '-p', 1);
+  const page = await open(ui, 'topics/once?produce=new', {});
+  const writes = watchWrites(page);
+  const acknowledged = () => expectText(page.locator('aside'), /Acknowledged/);
+
+  await field(page, 'Value').fill('clicked');
+  await produceButton(page).click();
+  await acknowledged();
+  await clickAgain(produceButton(page));
+  await acknowledged();
+
+  await field(page, 'Value').fill('held');
+  await produceButton(page).focus();
+  for (let repeats = 0; repeats < 3; repeats++) {
+    await page.keyboard.down('Enter');
+    await acknowledged();
+  }
+  await page.keyboard.up('Enter');
+  assert.deepEqual(writes.map(({ payload }) => payload), ['clicked', 'held']);
+});
+
+test('ui_44_opening_a_dialog_does_not_submit_it', async () => {
+  const ui = await quakes();
+  await ui.createTopic('unasked', [], '-p', 1);
+  const page = await open(ui, 'topics/unasked/partitions', {});
+  const writes = watchWrites(page);
+
+  await button(page, 'Add partitions…').focus();
+  await page.keyboard.down('Enter');
+  await expectCount(page.locator('dialog input:focus'), 1);
+  await page.keyboard.down('Enter');
+  await page.keyboard.up('Enter');
+  await clickAgain(button(page, 'Add'));
+
+  await field(page, 'Partitions in all').fill('3');
+  await button(page, 'Add').click();
+  await expectCount(page.locator('dialog'), 0);
+  assert.deepEqual(writes, [{ total: 3 }]);
+});
+
+test('ui_44_double_click_does_not_undo_a_fault', async () => {
+  const ui = await startUi(['--brokers', 2, '--port', 0]);
+  const page = await open(ui, 'faults', {});
+  const writes = watchWrites(page);
+  const broker = page.getByRole('group', { name: 'Broker 2', exact: true });
+
+  await button(broker, 'Kill').click();
+  await clickAgain(button(broker, 'Restart broker 2'));
+  await field(page, 'Pin the probe').click();
+  await eventually(() => assert.ok(writes.some(({ pinned }) => pinned)));
+  assert.deepEqual(writes.filter((write) => write.broker).map(({ command }) => command), ['kill']);
+  await ui.stop();
+});
