@@ -75,3 +75,33 @@ test('ui_44_double_click_does_not_undo_a_fault', async () => {
   assert.deepEqual(writes.filter((write) => write.broker).map(({ command }) => command), ['kill']);
   await ui.stop();
 });
+
+test('ui_45_key_goes_to_its_partition_after_the_topic_has_changed', async () => {
+  const ui = await quakes();
+  const keys = ['a', 'b', 'c', 'd'];
+  const expectSamePartitionsAsCommand = async () => {
+    await ui.run(['produce', '-t', 'resized', '-J'], keys.map((key) => `${JSON.stringify({ key, payload: '' })}\n`).join(''));
+    const written = parseLines(await ui.run(['consume', '-t', 'resized', '-o', 'beginning', '-e', '-J']));
+    for (const key of keys) {
+      const { partition } = written.find((record) => record.key === key);
+      assert.equal((await api(ui, 'topics/resized/records', { key, payload: '' })).partition, partition, key);
+    }
+  };
+
+  await api(ui, 'topics', { name: 'resized', partitions: 1 });
+  await api(ui, 'topics/resized/records', { payload: '' });
+  await api(ui, 'topics/resized/partitions', { total: 2 });
+  await expectSamePartitionsAsCommand();
+
+  await api(ui, 'topics/resized/delete', { confirm: 'resized' });
+  await api(ui, 'topics', { name: 'resized', partitions: 7 });
+  await expectSamePartitionsAsCommand();
+});
+
+test('ui_45_record_does_not_bring_a_deleted_topic_back', async () => {
+  const ui = await quakes();
+  await api(ui, 'topics', { name: 'gone', partitions: 2 });
+  await ui.run(['topics', 'delete', '-t', 'gone']);
+  await eventually(async () => assert.doesNotMatch(await ui.run(['topics', 'list']), /^gone /m));
+  assert.equal((await request(ui, '/api/topics/gone/records', { json: { payload: '' } })).status, 404);
+});

@@ -108,9 +108,10 @@ impl ClusterConfig {
     }
 
     /// Starts a producer that gives up while the user still waits, so that no record is written
-    /// long after its error.
+    /// long after its error. It creates no topic, or a stale page could bring a deleted one back.
     pub(crate) fn producer(&self) -> milena::Result<Producer> {
         Producer::from_properties(with_defaults(ClientKind::Producer, &self.producer_settings))
+            .set("allow.auto.create.topics", "false")
             .set("linger.ms", "0")
             .set("retries", "4")
             .set("request.timeout.ms", "15000")

@@ -22,7 +22,7 @@ use super::json::record_json;
 use crate::app::{App, AppState, millis};
 use crate::http::{ApiError, ApiResult, stream};
 use crate::schemas::WriterSchema;
-use crate::topics::find_topic;
+use crate::topics::{count_partitions, find_topic};
 
 const PART_BYTES: usize = 16 << 10;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
@@ -182,8 +182,9 @@ pub(crate) async fn produce(
     Path(topic): Path<String>,
     Json(mut new): Json<NewRecord>,
 ) -> ApiResult {
-    let info = find_topic(&app, &topic).await?;
-    if let Some(id) = new.partition.filter(|id| info.partition(*id).is_none()) {
+    let partitions = count_partitions(&app, &topic).await?;
+    let exists = |id: i32| usize::try_from(id).is_ok_and(|id| id < partitions);
+    if let Some(id) = new.partition.filter(|id| !exists(*id)) {
         return Err(ApiError::not_found(&format!("partition {id} in topic {topic}")));
     }
 
@@ -213,10 +214,10 @@ pub(crate) async fn produce(
     record.value = value.as_deref();
     record.partition = new.partition;
 
-    let producer = shared_producer(&app)?;
     // A missing permission can fail a producer permanently. The next record gets a new one, because
     // the user may have been granted it by then.
     let discard_producer = |_: &milena::Error| drop(app.records.producer.lock().take());
+    let producer = producer_for(&app, &topic, partitions).await.inspect_err(discard_producer)?;
     let delivery = producer.send(record).await.inspect_err(discard_producer)?;
     let sent_at = Instant::now();
     let placed = delivery.await.inspect_err(discard_producer).map_err(explain_failed_delivery)?;
@@ -240,6 +241,22 @@ fn explain_failed_delivery(error: milena::Error) -> ApiError {
     let cause = ApiError::from(error);
     let message = format!("{outcome}: {}", cause.message);
     cause.with_message(message)
+}
+
+/// Returns a producer that chooses among all `partitions` of the topic.
+///
+/// A producer keeps its metadata for five minutes. If the topic has grown from 1 to 7 partitions
+/// meanwhile, it would send every key to partition 0, where a tombstone misses the records that
+/// other producers have written since. So such a producer is replaced (behaviour ui_45).
+async fn producer_for(app: &App, topic: &str, partitions: usize) -> milena::Result<Producer> {
+    let producer = shared_producer(app)?;
+    if producer.partitions_for(topic).await?.len() == partitions {
+        return Ok(producer);
+    }
+
+    let producer = app.config.producer()?;
+    *app.records.producer.lock() = Some(producer.clone());
+    Ok(producer)
 }
 
 fn shared_producer(app: &App) -> milena::Result<Producer> {

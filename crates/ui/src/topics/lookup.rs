@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use milena::ErrorKind;
+use milena::admin::PerItem;
 use milena::metadata::TopicInfo;
 
 use crate::app::{App, POLL_TIMEOUT};
@@ -19,8 +21,23 @@ pub(crate) async fn find_topic(app: &App, name: &str) -> ApiResult<Arc<TopicInfo
 
     cluster.topic(name).cloned().ok_or_else(|| match cluster.outage {
         Some(_) => ApiError::unavailable("no broker answers"),
-        None => ApiError::not_found(&format!("topic {name}, or this user may not see it")),
+        None => unknown_topic(name),
     })
+}
+
+/// Returns how many partitions a topic has now. The last poll can be several seconds old, so it is
+/// used only if the brokers do not answer.
+pub(crate) async fn count_partitions(app: &App, name: &str) -> ApiResult<usize> {
+    let request = app.admin.describe_topics([name.to_owned()]).timeout(POLL_TIMEOUT);
+    match request.await.and_then(PerItem::one) {
+        Ok(topic) => Ok(topic.partitions.len()),
+        Err(error) if error.kind() == ErrorKind::UnknownTopic => Err(unknown_topic(name)),
+        Err(_) => Ok(find_topic(app, name).await?.partitions.len()),
+    }
+}
+
+fn unknown_topic(name: &str) -> ApiError {
+    ApiError::not_found(&format!("topic {name}, or this user may not see it"))
 }
 
 /// Asks for the metadata of this one topic, which is much cheaper than a poll of all topics.

@@ -3,7 +3,7 @@
 mod lookup;
 mod routes;
 
-pub(crate) use lookup::find_topic;
+pub(crate) use lookup::{count_partitions, find_topic};
 pub(crate) use routes::{
     add_partitions, create, delete, empty, get, list, partition_rows, partitions,
 };
