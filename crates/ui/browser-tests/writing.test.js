@@ -105,3 +105,20 @@ test('ui_45_record_does_not_bring_a_deleted_topic_back', async () => {
   await eventually(async () => assert.doesNotMatch(await ui.run(['topics', 'list']), /^gone /m));
   assert.equal((await request(ui, '/api/topics/gone/records', { json: { payload: '' } })).status, 404);
 });
+
+test('ui_45_form_has_a_schema_that_is_newer_than_the_page', async () => {
+  const ui = await schemaful();
+  await api(ui, 'topics', { name: 'late', partitions: 1 });
+  const page = await open(ui, 'topics/late/schemas');
+  await expectText(page.locator('main'), /This topic has no schema/);
+  await visit(page, 'topics/late?produce=new');
+  await expectCount(field(page, 'Value'), 1);
+  await button(page, 'Close').click();
+
+  await request({ address: ui.registry }, '/subjects/late-value/versions', { json: { schema: '"int"' } });
+  await button(page, 'Produce').click();
+  await field(page, 'Value').fill('1');
+  await produceButton(page).click();
+  await expectText(page.locator('aside'), /Acknowledged/);
+  assert.equal((await api(ui, 'topics/late/records/0/0')).payload_schema?.json, '1');
+});

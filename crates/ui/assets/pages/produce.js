@@ -19,8 +19,11 @@ const PARTS = ['key', 'payload'];
 /** The forms that were changed and not sent, by topic and source. Closing the panel loses nothing until the page is loaded again. */
 const unsent = new Map();
 
-/** @param {{ topic: Topic, schemas: Loaded<SubjectList>, at?: string, onProduced(): void }} props */
-export function ProducePanel({ topic, schemas, at, onProduced }) {
+/** @param {{ topic: Topic, at?: string, onProduced(): void }} props */
+export function ProducePanel({ topic, at, onProduced }) {
+  // The panel loads the subjects itself, because a schema may have been registered since the page of the topic was opened.
+  /** @type {Loaded<SubjectList>} */
+  const schemas = useApi(about.schema_registry && api(['topics', topic.name, 'schemas']));
   /** @type {Loaded<KafkaRecord>} */
   const source = useApi(at ? api(['topics', topic.name, 'records', ...at.split(':').map(Number)], { length: MAX_BYTES }) : null);
   const subjects = schemas.data?.rows ?? [];

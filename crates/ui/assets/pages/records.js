@@ -108,7 +108,7 @@ export function RecordsTab({ topic, schemas, onChange }) {
         <${Command} line=${consumeCommand(topic.name, rows)} />
       <//>
       ${produce
-        ? html`<${ProducePanel} key=${produce} topic=${topic} schemas=${schemas} at=${produce === 'again' && at} onProduced=${onProduced} />`
+        ? html`<${ProducePanel} key=${produce} topic=${topic} at=${produce === 'again' && at} onProduced=${onProduced} />`
         : at && html`<${RecordPanel} key=${at} topic=${topic.name} at=${at} link=${link} subjects=${subjects} />`}
     </div>`;
 }
