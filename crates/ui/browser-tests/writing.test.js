@@ -122,3 +122,20 @@ test('ui_45_form_has_a_schema_that_is_newer_than_the_page', async () => {
   await expectText(page.locator('aside'), /Acknowledged/);
   assert.equal((await api(ui, 'topics/late/records/0/0')).payload_schema?.json, '1');
 });
+
+test('ui_45_preview_of_a_move_follows_the_topic', async () => {
+  const ui = await quakes();
+  await ui.createTopic('piling', [{ payload: 'a' }], '-p', 1);
+  await ui.run(['groups', 'reset', 'piling', '--create', '-t', 'piling', '--to-earliest']);
+  // A move makes the server poll the groups, so the test need not wait for the interval.
+  const poll = () => api(ui, 'groups/piling/offsets', { to: 'earliest', confirm: 'piling' });
+  await poll();
+  const page = await open(ui, 'groups/piling');
+  await button(page, 'Move offsets…').click();
+  await field(page, 'Move to').selectOption('latest');
+  await expectText(rowsOf(page, 'Preview').locator('.muted'), /^1 skipped/);
+
+  await ui.run(['produce', '-t', 'piling'], 'b\nc\n');
+  await poll();
+  await expectText(rowsOf(page, 'Preview').locator('.muted'), /^3 skipped/);
+});

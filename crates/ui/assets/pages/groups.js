@@ -166,11 +166,13 @@ function MoveForm({ group: { name, topics, members } }) {
   const wanted = Number.isNaN(value) ? null : JSON.stringify(move);
   const settled = useSettled(wanted);
   const [previews, setPreviews] = useState({});
+  // The server computes the offsets again when it moves them, so the preview is renewed after each poll of the groups.
+  const lastPoll = useLive('groups');
   useEffect(() => {
     if (!settled) return;
     const request = post(api(['groups', name, 'offsets'], { dry_run: true }), JSON.parse(settled));
     request.catch((error) => ({ error })).then((preview) => setPreviews((old) => ({ ...old, [settled]: preview })));
-  }, [settled]);
+  }, [settled, lastPoll]);
   const { rows, error } = previews[wanted ?? ''] ?? {};
   const option = { time: ['--to-datetime', new Date(value || 0).toJSON()], offset: ['--to-offset', number], shift: ['--shift-by', number] }[to] ?? `--to-${to}`;
   const command = milena(['groups', 'reset', `--group=${name}`, topic ? ['-t', partition ? `${topic}:${partition}` : topic] : '--all-topics', option]);
