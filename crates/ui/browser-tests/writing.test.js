@@ -139,3 +139,19 @@ test('ui_45_preview_of_a_move_follows_the_topic', async () => {
   await poll();
   await expectText(rowsOf(page, 'Preview').locator('.muted'), /^3 skipped/);
 });
+
+test('ui_46_page_of_one_cluster_does_not_write_to_another', async () => {
+  const [first, second] = await Promise.all([quakes(), startBroker('second')]);
+  await Promise.all([first.bootstrap, second.address].map((address) => milena(['topics', 'create', 'namesake', '-b', address])));
+  const before = await startUi(['-b', first.bootstrap, '--allow-writes']);
+  const page = await open(before, 'topics/namesake/settings', {});
+  await button(page, 'Delete topic…').click();
+  await page.getByLabel('Type the name').fill('namesake');
+
+  await before.stop();
+  const after = await startUi(['-b', second.address, '--allow-writes', '--listen', new URL(before.address).host]);
+  await button(page, 'Delete').click();
+  await expectText(page.locator('dialog [role=alert]'), /restarted for another cluster/);
+  assert.match(await milena(['topics', 'list', '-b', second.address]), /namesake/);
+  await Promise.all([after.stop(), second.stop()]);
+});

@@ -24,6 +24,12 @@ export const get = async (url, signal) => (await request(url, { signal })).json(
 
 /** @param {string} url @param {object} body */
 export async function post(url, body) {
+  // A tab outlives its command, and the next `milena ui` takes the same port. If that one serves another cluster, a dialog that was opened
+  // for a topic of the first cluster would delete the topic with the same name in the second (ui_46).
+  if (clusterOf(await get(api(['about']))) !== loadedCluster) {
+    throw new Error('milena ui was restarted for another cluster, so nothing was changed. Reload the page.');
+  }
+
   const headers = { 'content-type': 'application/json' };
   return (await request(url, { method: 'POST', headers, body: JSON.stringify(body) })).json();
 }
@@ -40,6 +46,9 @@ export async function* getLines(url, signal) {
 
 /** @type {About} */
 export const about = await get(api(['about']));
+/** @param {About} about */
+const clusterOf = ({ description, command_options }) => JSON.stringify([description, command_options]);
+const loadedCluster = clusterOf(about);
 const clockOffset = Math.abs(about.now - Date.now()) > 2000 ? about.now - Date.now() : 0;
 /** The server's time. The browser may run on another machine. */
 export const now = () => Date.now() + clockOffset;
