@@ -155,3 +155,12 @@ test('ui_46_page_of_one_cluster_does_not_write_to_another', async () => {
   assert.match(await milena(['topics', 'list', '-b', second.address]), /namesake/);
   await Promise.all([after.stop(), second.stop()]);
 });
+
+test('mistyped_partition_is_refused', async () => {
+  const ui = await quakes();
+  await ui.createTopic('wide', [], '-p', 65);
+  const page = await open(ui, 'topics/wide?produce=new');
+  await field(page.locator('aside'), 'Partition').fill('6o');
+  await produceButton(page).click();
+  await expectText(page.locator('aside [role=alert]'), /partition.*6o/);
+});

@@ -139,6 +139,12 @@ function parseHeaders(text, originals) {
   return text.split('\n').flatMap((line) => unchanged.get(line) ?? parsePairs(line).map(header));
 }
 
+/** Keeps text that is no number, so that the server refuses it. JSON would turn NaN into null, which means "by key". @param {string} text */
+function parsePartition(text) {
+  const trimmed = text.trim();
+  return /^\d+$/.test(trimmed) ? Number(trimmed) : trimmed || undefined;
+}
+
 /** @param {Draft} draft */
 function describeValue({ payload, payload_encoding }) {
   if (payload === null) return 'null';
@@ -183,7 +189,7 @@ function ProduceForm({ id, topic, subjects, source, onProduced }) {
       <${Field} label="Headers" hint="name = value, one a line" class="mono" rows="2" value=${headerText} onInput=${changeHeaders} />
       <div class="row">
         <${PartitionInput} topic=${topic} none="Partition by key" value=${String(draft.partition ?? '')}
-          onChange=${(value) => change({ partition: value ? Number(value) : undefined })} />
+          onChange=${(value) => change({ partition: parsePartition(value) })} />
         <label class="grow">
           <input type="checkbox" checked=${draft.payload === null} onChange=${(event) => change({ payload: event.target.checked ? null : lastValue })} />Tombstone
         </label>
