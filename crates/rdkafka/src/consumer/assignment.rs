@@ -28,7 +28,7 @@ pub(super) struct Assignment {
     /// The partitions that the program has paused. Like in librdkafka, a pause outlives
     /// assignments.
     paused: BTreeSet<TopicPartition>,
-    /// The partition queues. They outlive assignments.
+    /// The partition queues. They outlive assignments, and the program's handles.
     split: BTreeMap<TopicPartition, SplitQueue>,
     limit: UnreadLimit,
 }
@@ -43,6 +43,16 @@ struct SplitQueue {
     queue: Arc<FetchQueue>,
     /// How many handles of the queue the program has.
     handles: usize,
+}
+
+impl SplitQueue {
+    /// Creates a queue without handles, which continues after the last record that the program has
+    /// read.
+    fn new(core: &ConsumerHandle, name: &TopicPartition) -> Self {
+        let queue = FetchQueue::new(Some(name.clone()), Arc::default());
+        core.set_queue(name, Some(Arc::clone(&queue.notifier).into()));
+        Self { queue: Arc::new(queue), handles: 0 }
+    }
 }
 
 impl Assignment {
@@ -144,24 +154,25 @@ impl Assignment {
 
     /// Adds a handle of a partition queue.
     pub(super) fn split(&mut self, name: &TopicPartition) -> Arc<FetchQueue> {
-        let split = self.split.entry(name.clone()).or_insert_with(|| {
-            let queue = FetchQueue::new(Some(name.clone()), Arc::default());
-            self.core.set_queue(name, Some(Arc::clone(&queue.notifier).into()));
-            SplitQueue { queue: Arc::new(queue), handles: 0 }
-        });
-
+        let split =
+            self.split.entry(name.clone()).or_insert_with(|| SplitQueue::new(&self.core, name));
         split.handles += 1;
         Arc::clone(&split.queue)
     }
 
-    /// Removes a handle of a partition queue. After the last one, the main queue gets the records.
-    pub(super) fn join(&mut self, name: &TopicPartition) {
-        match self.split.get_mut(name) {
-            Some(split) if split.handles > 1 => split.handles -= 1,
-            _ => {
-                self.split.remove(name);
-                self.core.set_queue(name, None);
-            }
+    /// Removes a handle of a partition queue. The partition stays split off, as in librdkafka.
+    ///
+    /// Its records must not go to the main queue, which many programs poll only for events. Suppose
+    /// that a worker reads 10 of 1,000 records and ends. Those polls would store the offsets of the
+    /// other 990, and the group would commit 1,000.
+    pub(super) fn release_queue(&mut self, name: &TopicPartition) {
+        let Some(split) = self.split.get_mut(name) else { return };
+        split.handles -= 1;
+
+        // A new queue has neither the program's callback nor a decoded fetch, which would otherwise
+        // stay in memory even after a revocation.
+        if split.handles == 0 {
+            *split = SplitQueue::new(&self.core, name);
         }
     }
 

@@ -114,8 +114,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         Iter(self)
     }
 
-    /// Gives a partition its own queue, until that is dropped. The queue also serves later
-    /// assignments of the partition.
+    /// Gives a partition its own queue, for as long as the consumer exists. The queue also serves
+    /// later assignments of the partition. If it is dropped, its unread records wait for the next
+    /// call of this method.
     ///
     /// Callbacks still run only in the polls of the consumer, so a member must poll that too. If a
     /// rebalance waits for it, a poll of a partition queue reports `PollExceeded` to the context.
@@ -566,7 +567,7 @@ impl<'a, C: ConsumerContext> IntoIterator for &'a BaseConsumer<C> {
     }
 }
 
-/// The records of one partition. When it is dropped, the consumer's polls return them again.
+/// The records of one partition. After a drop, they wait for the partition's next queue.
 pub struct PartitionQueue<C: ConsumerContext> {
     pub(super) consumer: Arc<BaseConsumer<C>>,
     name: TopicPartition,
@@ -589,7 +590,7 @@ impl<C: ConsumerContext> PartitionQueue<C> {
 impl<C: ConsumerContext> Drop for PartitionQueue<C> {
     fn drop(&mut self) {
         if !self.consumer.core.events.process.is_forked() {
-            self.consumer.core.assignment.lock().join(&self.name);
+            self.consumer.core.assignment.lock().release_queue(&self.name);
         }
     }
 }

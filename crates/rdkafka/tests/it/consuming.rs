@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use rdkafka::consumer::{CommitMode, Consumer, StreamConsumer};
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, StreamConsumer};
 use rdkafka::error::KafkaError;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use rdkafka::{Message, Offset};
@@ -141,17 +141,55 @@ fn rdkafka_16_one_call_returns_all_watermarks() {
     );
 }
 
+/// Polls the main queue until it has returned the last of `count` records of partition 1.
+fn read_second_partition(consumer: &BaseConsumer<Recorder>, count: i64) {
+    for offset in 0..count {
+        let message = consumer.poll(LONG).unwrap().unwrap();
+        assert_eq!((message.partition(), message.offset()), (1, offset));
+    }
+}
+
+/// Each worker reads one record and ends, while the program keeps polling the main queue.
 #[test]
-fn rdkafka_17_dropped_queue_returns_its_records() {
-    let cluster = TestCluster::new(1, 1);
-    cluster.fill(1, 3, 1);
-    let consumer = Arc::new(cluster.consumer(1, &[]));
+fn rdkafka_17_dropped_queue_keeps_its_records_for_the_next_one() {
+    let cluster = TestCluster::new(1, 2);
+    cluster.fill(2, 9, 1);
+    let consumer = Arc::new(cluster.consumer(0, &[]));
+    drop(consumer.split_partition_queue("t", 0));
+    consumer.assign(&list(2, Offset::Beginning)).unwrap();
+    read_second_partition(&consumer, 9);
+
+    for offset in 0..3 {
+        let queue = consumer.split_partition_queue("t", 0).unwrap();
+        assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), offset);
+        drop(queue);
+        assert!(consumer.poll(SHORT).is_none());
+    }
+
+    drop(consumer);
+    assert_eq!(cluster.committed(), Offset::Offset(3));
+}
+
+/// Each partition has 200 kB, in batches of 10 kB.
+#[test]
+fn rdkafka_17_dropped_queue_is_bounded_and_does_not_stop_the_others() {
+    let cluster = TestCluster::new(1, 2);
+    cluster.fill(2, 200, 1000);
+    let properties = [("queued.max.messages.kbytes", "60"), ("statistics.interval.ms", "5")];
+    let consumer = Arc::new(cluster.consumer(1, &properties));
     let queue = consumer.split_partition_queue("t", 0).unwrap();
-    consumer.assign(&list(1, Offset::Offset(1))).unwrap();
-    assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 1);
-    assert!(consumer.poll(SHORT).is_none());
+    assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 0);
     drop(queue);
-    assert_eq!(next_offset(&consumer), 2);
+
+    let second = [("t".to_owned(), 1, Offset::Beginning)].into_iter().collect();
+    consumer.incremental_assign(&second).unwrap();
+    read_second_partition(&consumer, 200);
+
+    let statistics = &consumer.context().statistics;
+    *statistics.lock() = Default::default();
+    assert_eventually(|| consumer.poll(SHORT).is_none() && statistics.lock().cgrp.is_some());
+    let unread = statistics.lock().topics["t"].partitions[&0].fetchq_size;
+    assert!((1..=60 * 1024).contains(&unread), "{unread} bytes are unread");
 }
 
 #[test]
