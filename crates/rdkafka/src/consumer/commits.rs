@@ -69,7 +69,7 @@ impl ConsumerCore {
     /// Stores the offset after a record. Without an origin, the record is one of the last that the
     /// partition has returned.
     ///
-    /// Fails if the partition is not assigned, or was revoked since the record's poll.
+    /// Fails if the partition is not assigned, or a poll has revoked it since the record's poll.
     pub(super) fn store(
         &self,
         name: &TopicPartition,
@@ -81,11 +81,14 @@ impl ConsumerCore {
         }
 
         let assignment = self.assignment.lock();
-        // A lost partition stays in the program's assignment until its callback runs. Until then,
-        // storing a plain offset succeeds, but the offset is never committed.
+        // A lost partition stays in the program's assignment until its callback runs. The program
+        // cannot know of the loss before that, so its call succeeds. Milena's consumer has already
+        // dropped the partition, so the offset is never committed, and the next owner repeats the
+        // record.
         let is_accepted = assignment.partitions.contains_key(name)
             && (self.group().store_record(name, offset, origin.unwrap_or_default())
-                || origin.is_none());
+                || origin.is_none()
+                || self.group().has_lost_partitions());
         if is_accepted { Ok(()) } else { Err(KafkaError::StoreOffset(RDKafkaErrorCode::State)) }
     }
 

@@ -457,6 +457,27 @@ fn rdkafka_67_lost_partition_has_its_position_and_cannot_commit() {
     assert!(consumer.commit_consumer_state(CommitMode::Sync).is_err());
 }
 
+/// The usual loop polls, handles a message and stores it. Here the member loses its partition while
+/// it handles the message.
+#[test]
+fn rdkafka_67_message_of_a_lost_partition_is_stored_but_not_committed() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 3, 1);
+    let consumer = member::<Recorder>(&cluster, "t", &[("enable.auto.offset.store", "false")]);
+    let message = consumer.poll(LONG).unwrap().unwrap();
+
+    let expired = RDKafkaRespErr::RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION;
+    cluster.0.request_errors(RDKafkaApiKey::Heartbeat, &[expired]);
+    assert_eventually(|| consumer.commit_consumer_state(CommitMode::Sync).is_err());
+    assert_eq!(consumer.store_offset_from_message(&message), Ok(()));
+
+    assert_eq!(next_offset(&consumer), 0);
+    assert!(consumer.store_offset_from_message(&message).is_err(), "a poll has revoked it");
+    drop(message);
+    drop(consumer);
+    assert_eq!(cluster.committed(), Offset::Invalid);
+}
+
 /// Records the arguments of the commit callback.
 #[derive(Default)]
 struct CommitResults(parking_lot::Mutex<Vec<(Result<(), KafkaError>, TopicPartitionList)>>);

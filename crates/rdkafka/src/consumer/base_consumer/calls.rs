@@ -226,6 +226,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     }
 
     /// Stores the offset after this record for the next commit.
+    ///
+    /// Fails if a poll has revoked the record's partition since. If the member has lost the
+    /// partition and no poll has said so yet, the call succeeds, but the offset is not committed.
     fn store_offset_from_message(&self, message: &BorrowedMessage<'_>) -> KafkaResult<()> {
         let (name, (offset, origin)) = message.next_offset();
         self.base_consumer().core.store(&name, &offset, Some(origin))
