@@ -1,6 +1,6 @@
 //! Looks up metadata, watermarks and groups. These calls block, and never create a topic.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use milena::admin::{AdminRequest, OffsetSpec};
 use milena::consumer::IsolationLevel;
@@ -17,16 +17,35 @@ use crate::util::Timeout;
 
 impl<C: ClientContext> Client<C> {
     /// Returns the brokers, and one topic or all topics.
+    ///
+    /// If the answer shows that a topic of this client has changed, the client refreshes its own
+    /// metadata before the call returns. The answer is returned even if that takes too long.
     pub fn fetch_metadata<T: Into<Timeout>>(
         &self,
         topic: Option<&str>,
         timeout: T,
     ) -> KafkaResult<Metadata> {
+        let timeout = timeout.into();
+        let deadline = Instant::now() + timeout.duration();
+
         let topics = topic.map(|topic| vec![topic.to_owned()]);
-        let response = self.look_up(timeout.into(), async |admin, timeout| {
+        let response = self.look_up(timeout, async |admin, timeout| {
             Ok(metadata(admin, topics).timeout(timeout).await?)
         });
-        response.map(Metadata::new).map_err(KafkaError::MetadataFetch)
+        let response = response.map_err(KafkaError::MetadataFetch)?;
+
+        if let Some(own_metadata) = self.native.own_metadata.get() {
+            // Even a call without a timeout must not keep its answer back for good, if only the
+            // admin client can reach a broker.
+            let give_up_at = Instant::now() + self.native.config.millis("socket.timeout.ms");
+            let is_complete = topic.is_none();
+            self.wait(
+                Some(deadline.min(give_up_at)),
+                own_metadata.catch_up(&response, is_complete),
+            );
+        }
+
+        Ok(Metadata::new(response))
     }
 
     /// Returns the first offset of a partition, and the offset after its last record.

@@ -4,6 +4,7 @@
 
 mod events;
 pub(crate) mod lookups;
+mod own_metadata;
 mod snapshot;
 mod tokens;
 mod traffic;
@@ -18,10 +19,11 @@ pub(crate) use events::{ClientEvent, EventQueue};
 use log as logger;
 use milena::Admin;
 use milena::consumer::GroupControl;
-use milena::metadata::RefreshReason;
+use milena::metadata::{MetadataWatch, RefreshReason};
 use milena::security::Sasl;
 use milena_core::client::ClientHandle;
 use milena_core::warnings::WarningKind;
+pub(crate) use own_metadata::OwnMetadata;
 use parking_lot::Mutex;
 use tokens::TokenRequests;
 use tokio::runtime::Handle;
@@ -48,6 +50,8 @@ pub struct NativeClient {
     pub(crate) tokens: Arc<TokenRequests>,
     pub(crate) runtime: Handle,
     pub(crate) group: OnceLock<GroupControl>,
+    /// Not set in a client that only makes lookups and admin calls.
+    own_metadata: OnceLock<Arc<OwnMetadata>>,
     /// Starts with the first lookup.
     admin: Mutex<Option<Admin>>,
     tasks: Mutex<JoinSet<()>>,
@@ -75,6 +79,11 @@ impl NativeClient {
 
         let config = self.cluster.clone().set("enable.metrics.push", "false");
         Ok(admin.insert(Admin::new(config)?).clone())
+    }
+
+    /// Makes `fetch_metadata` keep the metadata of this producer or consumer up to date.
+    pub(crate) fn attach_metadata(&self, watch: MetadataWatch) -> Arc<OwnMetadata> {
+        Arc::clone(self.own_metadata.get_or_init(|| Arc::new(OwnMetadata::new(watch))))
     }
 
     /// Runs a task until the client is dropped.
@@ -190,6 +199,7 @@ impl<C: ClientContext> Client<C> {
             tokens,
             runtime: background::CLIENTS.handle()?,
             group: OnceLock::new(),
+            own_metadata: OnceLock::new(),
             admin: Mutex::default(),
             tasks: Mutex::default(),
             traffic: Arc::default(),

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use milena::consumer::{GroupControl, GroupMetadata};
-use milena::metadata::MetadataWatch;
 use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
 use milena_core::consumer::{CommitTrigger, Handling};
@@ -18,7 +17,7 @@ use tokio::sync::watch;
 
 use super::assignment::{AssignedPartition, Assignment};
 use super::queues::{FetchQueue, ReadResult};
-use crate::client::{ClientEvent, EventQueue, NativeClient};
+use crate::client::{ClientEvent, EventQueue, NativeClient, OwnMetadata};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
 use crate::statistics::ConsumerGroup;
 use crate::{Offset, Statistics, TopicPartitionList};
@@ -30,7 +29,7 @@ const STALLED_CHECKS: u32 = 2;
 
 pub(super) struct ConsumerCore {
     pub(super) control: GroupControl,
-    metadata: MetadataWatch,
+    metadata: Arc<OwnMetadata>,
     pub(super) assignment: Mutex<Assignment>,
     pub(super) main_queue: FetchQueue,
     pub(super) subscription: Mutex<Vec<String>>,
@@ -71,7 +70,7 @@ impl ConsumerCore {
         let assignment = Mutex::new(Assignment::new(group.consumer(), config));
         let core = Arc::new(Self {
             control,
-            metadata: consumer.metadata(),
+            metadata: client.attach_metadata(consumer.metadata()),
             assignment,
             main_queue: FetchQueue::new(None, Arc::clone(&client.events.notifier)),
             subscription: Mutex::default(),
@@ -212,7 +211,7 @@ impl ConsumerCore {
 
         loop {
             let changed = self.group().consumer().metadata().listen();
-            let view = self.metadata.view();
+            let view = self.metadata.watch.view();
 
             let is_missing = |topic: &&String| {
                 view.topic_errors.get(topic.as_str())
@@ -260,8 +259,7 @@ impl ConsumerCore {
             self.group().select(None);
         }
 
-        *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
-        self.group().select(Some(selection));
+        self.set_subscription(topics, Some(selection));
         self.note_poll();
         Ok(())
     }
@@ -272,10 +270,15 @@ impl ConsumerCore {
         }
 
         if self.is_managed() {
-            self.subscription.lock().clear();
-            self.group().select(None);
+            self.set_subscription(&[], None);
             self.events.notifier.notify();
         }
+    }
+
+    fn set_subscription(&self, topics: &[&str], selection: Option<TopicSelection>) {
+        *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
+        self.metadata.set_has_all_topics(matches!(selection, Some(TopicSelection::Matching(_))));
+        self.group().select(selection);
     }
 
     pub(super) fn assignment(&self) -> TopicPartitionList {
@@ -346,7 +349,7 @@ impl ConsumerCore {
 
     pub(super) fn statistics(&self, client: &NativeClient) -> Statistics {
         let metrics = self.control.metrics();
-        let mut statistics = client.statistics(&self.metadata, &metrics);
+        let mut statistics = client.statistics(&self.metadata.watch, &metrics);
         let assignment = self.assignment.lock();
         assignment.describe(&mut statistics);
 

@@ -130,6 +130,7 @@ impl ProduceQueue {
             holding: Notifier::default(),
         });
 
+        client.attach_metadata(queue.producer.metadata());
         client.start_events(queue.core().client());
         client.spawn(Arc::clone(&queue).retry_held(has_partitioner));
         Ok(queue)

@@ -223,8 +223,7 @@ fn rdkafka_17_full_queue_skips_no_record_of_a_new_topic() {
     };
     assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), 0);
     wait_for_unread(2);
-    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
-    milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
+    cluster.delete_topic();
     cluster.0.create_topic("t", 1, 1).unwrap();
     cluster.fill(1, 5, 9_000);
     wait_for_unread(3);

@@ -271,8 +271,7 @@ fn with_replaced_topic() -> (TestCluster, BaseConsumer<Recorder>) {
     let properties = [("auto.commit.interval.ms", "0"), ("statistics.interval.ms", "5")];
     let consumer = cluster.consumer(1, &properties);
     assert_eq!(next_offset(&consumer), 0);
-    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
-    milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
+    cluster.delete_topic();
     cluster.0.create_topic("t", 1, 1).unwrap();
     *consumer.context().statistics.lock() = Default::default();
     // The end of the new log shows that the consumer has moved there.
@@ -349,8 +348,7 @@ fn rdkafka_61_transaction_refuses_a_deleted_topics_offset() {
     cluster.fill(1, 1, 1);
     let consumer = cluster.consumer(1, &[("enable.auto.commit", "false")]);
     assert_eq!(next_offset(&consumer), 0);
-    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
-    milena::blocking::wait(admin.delete_topics(["t"])).unwrap().all().unwrap();
+    cluster.delete_topic();
     cluster.0.create_topic("t", 1, 1).unwrap();
     let producer = cluster.producer(&[("transactional.id", "tx")]);
     producer.init_transactions(LONG).unwrap();

@@ -5,6 +5,7 @@
 
 mod consuming;
 mod groups;
+mod metadata;
 mod mocking;
 mod producing;
 mod properties;

@@ -3,6 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use milena::admin::NewPartitions;
+use milena::blocking::wait;
 use parking_lot::Mutex;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
@@ -64,6 +66,26 @@ impl TestCluster {
             producer.send(record(&value).partition(index / count)).unwrap();
         }
         producer.flush(LONG).unwrap();
+    }
+
+    fn admin(&self) -> milena::Admin {
+        milena::Admin::new(self.0.bootstrap_servers()).unwrap()
+    }
+
+    /// Adds partitions to `t`, and returns when the metadata has their leaders.
+    pub(crate) fn grow(&self, partitions: i32) {
+        let admin = self.admin();
+        wait(admin.create_partitions([NewPartitions::new("t", partitions)]))
+            .unwrap()
+            .all()
+            .unwrap();
+
+        let observer = self.consumer(0, &[]);
+        assert_eventually(|| observer.fetch_watermarks("t", partitions - 1, LONG).is_ok());
+    }
+
+    pub(crate) fn delete_topic(&self) {
+        wait(self.admin().delete_topics(["t"])).unwrap().all().unwrap();
     }
 
     pub(crate) fn committed(&self) -> Offset {
