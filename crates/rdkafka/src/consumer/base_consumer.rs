@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use milena::consumer::GroupMembershipOperation;
 use milena::{GroupConsumer, TopicPartition};
 use milena_core::consumer::group::{GroupEvent, RebalanceEvent, RecordOffsets};
 use parking_lot::Mutex;
@@ -170,12 +171,19 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
         _ = self.core.change_assignment(|_| true, &TopicPartitionList::new());
 
-        self.close_in_background(consumer);
+        // A static member that closes before a poll has completed its `unsubscribe` remains in the
+        // group, as in librdkafka. Many programs end like that, and restart without a rebalance.
+        let operation = if must_revoke {
+            GroupMembershipOperation::Default
+        } else {
+            self.core.leave_operation()
+        };
+        self.close_in_background(consumer, operation);
         Ok(())
     }
 
     /// Starts the task that waits for the commits, and then leaves the group.
-    fn close_in_background(&self, consumer: GroupConsumer) {
+    fn close_in_background(&self, consumer: GroupConsumer, operation: GroupMembershipOperation) {
         let must_delay_exit = self.core.group().is_member() || self.core.pending_commits() > 0;
         let core = Arc::clone(&self.core);
         let exit_delay = must_delay_exit.then(ExitDelay::new);
@@ -187,7 +195,7 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.wait_for_commits()).await;
 
             let time_left = close_at.saturating_duration_since(Instant::now());
-            if let Err(error) = consumer.close(time_left).await {
+            if let Err(error) = consumer.close_with(time_left, operation).await {
                 core.events.report_and_get_code(error);
             }
             drop(exit_delay);

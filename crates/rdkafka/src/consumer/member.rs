@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll, Waker};
 
-use milena::consumer::{GroupControl, GroupMetadata};
+use milena::consumer::{GroupControl, GroupMembershipOperation, GroupMetadata};
 use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
-use milena_core::consumer::group::{GroupEvent, GroupHandle, TopicSelection};
+use milena_core::consumer::group::{GroupEvent, GroupHandle, GroupProtocol, TopicSelection};
 use milena_core::consumer::{CommitTrigger, Handling};
 use parking_lot::Mutex;
 use regex_lite::Regex;
@@ -278,7 +278,21 @@ impl ConsumerCore {
     fn set_subscription(&self, topics: &[&str], selection: Option<TopicSelection>) {
         *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
         self.metadata.set_has_all_topics(matches!(selection, Some(TopicSelection::Matching(_))));
+        self.group().set_leave_operation(self.leave_operation());
         self.group().select(selection);
+    }
+
+    /// Returns what the member tells its coordinator when its membership ends.
+    ///
+    /// After `unsubscribe`, even a static member leaves, because its partitions would otherwise
+    /// have no reader until its session ends. librdkafka does that only in a classic group.
+    pub(super) fn leave_operation(&self) -> GroupMembershipOperation {
+        let is_classic = self.group().config().protocol == GroupProtocol::Classic;
+        if is_classic && self.subscription.lock().is_empty() {
+            GroupMembershipOperation::LeaveGroup
+        } else {
+            GroupMembershipOperation::Default
+        }
     }
 
     pub(super) fn assignment(&self) -> TopicPartitionList {

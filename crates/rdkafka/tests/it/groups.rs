@@ -476,6 +476,57 @@ fn rdkafka_67_message_of_a_lost_partition_is_stored_but_not_committed() {
     assert_eq!(cluster.committed(), Offset::Invalid);
 }
 
+/// The session of a static member outlasts the test.
+const STATIC_MEMBER: [(&str, &str); 2] =
+    [("group.instance.id", "one"), ("session.timeout.ms", "200000")];
+
+fn member_ids(cluster: &TestCluster) -> Vec<String> {
+    let listed = cluster.consumer(0, &[]).fetch_group_list(Some("g"), LONG).unwrap();
+    let members = listed.groups().iter().flat_map(|group| group.members());
+    members.map(|member| member.id().to_owned()).collect()
+}
+
+fn wait_for_partitions(consumer: &BaseConsumer<Recorder>, count: usize) {
+    assert_eventually(|| {
+        consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == count
+    });
+}
+
+#[test]
+fn rdkafka_69_static_member_leaves_when_it_unsubscribes() {
+    for is_dropped in [false, true] {
+        let cluster = TestCluster::new(1, 1);
+        let consumer = member::<Recorder>(&cluster, "t", &STATIC_MEMBER);
+        wait_for_partitions(&consumer, 1);
+        consumer.unsubscribe();
+        wait_for_partitions(&consumer, 0);
+        if is_dropped {
+            drop(consumer);
+        }
+
+        wait_for_partitions(&member::<Recorder>(&cluster, "t", &[]), 1);
+    }
+}
+
+/// Many programs unsubscribe as the last step before they exit, and must still restart without a
+/// rebalance.
+#[test]
+fn rdkafka_69_static_member_remains_when_it_closes() {
+    let cluster = TestCluster::new(1, 1);
+    let consumer = member::<Recorder>(&cluster, "t", &STATIC_MEMBER);
+    wait_for_partitions(&consumer, 1);
+    let first = member_ids(&cluster);
+
+    // A further subscription is no reason to leave, either.
+    cluster.fill(1, 1, 1);
+    consumer.subscribe(&["t"]).unwrap();
+    assert_eq!(next_offset(&consumer), 0);
+
+    consumer.unsubscribe();
+    drop(consumer);
+    assert_eq!(member_ids(&cluster), first);
+}
+
 /// Records the arguments of the commit callback.
 #[derive(Default)]
 struct CommitResults(parking_lot::Mutex<Vec<(Result<(), KafkaError>, TopicPartitionList)>>);
