@@ -4,14 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use milena::TopicPartition;
+use milena::metadata::MetadataView;
 use milena_core::consumer::group::RecordOffsets;
 use milena_core::consumer::{ConsumerHandle, FetchOutcome};
 
+use super::missing_partitions::{Existence, MissingPartitions};
 use super::queues::{FetchDecoder, FetchQueue, ReadStop, ReadTotals, UnreadLimit};
 use crate::config::NativeClientConfig;
 use crate::error::RDKafkaErrorCode;
+use crate::notifier::Notifier;
 use crate::topic_partition_list::NO_OFFSET;
 use crate::{Offset, Statistics};
 
@@ -30,6 +34,8 @@ pub(super) struct Assignment {
     paused: BTreeSet<TopicPartition>,
     /// The partition queues. They outlive assignments, and the program's handles.
     split: BTreeMap<TopicPartition, SplitQueue>,
+    /// Watches the partitions of a manual assignment.
+    pub(super) missing: MissingPartitions,
     limit: UnreadLimit,
 }
 
@@ -70,6 +76,7 @@ impl Assignment {
             deferred_commits: RecordOffsets::new(),
             paused: BTreeSet::new(),
             split: BTreeMap::new(),
+            missing: MissingPartitions::new(config.millis("topic.metadata.propagation.max.ms")),
             limit,
         }
     }
@@ -80,6 +87,15 @@ impl Assignment {
         &mut self,
         queue: &FetchQueue,
     ) -> Option<Result<FetchDecoder, ReadStop>> {
+        // The records that were fetched before a topic was deleted come before its error.
+        let missing = self.missing.take_error(|name| {
+            let own_queue = self.split.contains_key(name).then_some(name);
+            own_queue == queue.partition.as_ref() && self.core.status(name).unread_offsets == 0
+        });
+        if let Some(error) = missing {
+            return Some(Err(ReadStop::Missing(error)));
+        }
+
         // Milena's consumer already has the waker of a partition queue.
         let waker = if queue.partition.is_some() {
             Waker::noop().clone()
@@ -102,6 +118,18 @@ impl Assignment {
             FetchOutcome::EndReached(name, _) => Err(ReadStop::End(name.partition)),
             FetchOutcome::Failed(_, error) => Err(ReadStop::Failed(error)),
         })
+    }
+
+    /// Looks for missing partitions in a new view, and wakes the queues that have got errors.
+    pub(super) fn check_existence(&mut self, view: &MetadataView, main_queue: &Notifier) {
+        // Milena's consumer does not ask for a paused partition, so the view may be outdated there.
+        let existence_of = |name: &TopicPartition| {
+            if self.paused.contains(name) { Existence::Unknown } else { Existence::of(name, view) }
+        };
+
+        for name in self.missing.update(existence_of, Instant::now()) {
+            self.split.get(&name).map_or(main_queue, |split| &split.queue.notifier).notify();
+        }
     }
 
     pub(super) fn set_paused(&mut self, name: &TopicPartition, is_paused: bool) {
@@ -131,10 +159,7 @@ impl Assignment {
         offset: Offset,
     ) -> Result<(), RDKafkaErrorCode> {
         if !self.partitions.contains_key(name) {
-            let exists =
-                self.core.metadata().view().cluster.topic(&name.topic).is_some_and(|topic| {
-                    (0..topic.partitions.len() as i32).contains(&name.partition)
-                });
+            let exists = Existence::of(name, &self.core.metadata().view()) == Existence::Exists;
             return Err(if exists {
                 RDKafkaErrorCode::State
             } else {

@@ -252,6 +252,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             Err(ReadStop::Failed(error)) => {
                 Err(KafkaError::MessageConsumption(self.client.log_and_get_code(error.into())))
             }
+            Err(ReadStop::Missing(error)) => {
+                self.context().error(KafkaError::Global(error.code()), &error.string());
+                Err(KafkaError::MessageConsumption(error.code()))
+            }
         })
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use milena::consumer::{GroupControl, GroupMembershipOperation, GroupMetadata};
 use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
@@ -16,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::assignment::{AssignedPartition, Assignment};
+use super::missing_partitions::Existence;
 use super::queues::{FetchQueue, ReadResult};
 use crate::client::{ClientEvent, EventQueue, NativeClient, OwnMetadata};
 use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
@@ -88,6 +90,7 @@ impl ConsumerCore {
 
         _ = client.group.set(consumer.control());
         client.start_events(core.group().consumer().client());
+        client.spawn(Arc::clone(&core).report_missing_partitions());
         if !config.flag("allow.auto.create.topics") {
             client.spawn(Arc::clone(&core).report_missing_topics());
         }
@@ -232,6 +235,20 @@ impl ConsumerCore {
         }
     }
 
+    async fn report_missing_partitions(self: Arc<Self>) {
+        let mut version = 0;
+
+        // Only a response counts, and not the time alone: while no broker answers, the partition
+        // may have been created.
+        while !self.metadata.watch.changed(version).await.closed {
+            // Read the view under the lock, so that it is not older than that of an assignment.
+            let mut assignment = self.assignment.lock();
+            let view = self.metadata.watch.view();
+            version = view.version;
+            assignment.check_existence(&view, &self.events.notifier);
+        }
+    }
+
     /// Whether the group assigns the partitions.
     pub(super) fn is_managed(&self) -> bool {
         !self.subscription.lock().is_empty() || self.group().is_member()
@@ -334,6 +351,7 @@ impl ConsumerCore {
         self.start_deferred_commits(assignment);
         self.auto_commit(assignment, CommitTrigger::Unassignment, &is_removed);
         assignment.partitions.retain(|name, _| !is_removed(name));
+        assignment.missing.remove(&is_removed);
 
         let added = Vec::from_iter(added.offsets().filter(|(name, _)| name.partition >= 0));
         for &(name, start) in &added {
@@ -343,6 +361,11 @@ impl ConsumerCore {
         }
 
         if !is_managed {
+            let view = self.metadata.watch.view();
+            for (name, _) in &added {
+                assignment.missing.watch(name, Existence::of(name, &view), Instant::now());
+            }
+
             let partitions = assignment.partitions.iter();
             let starts =
                 partitions.map(|(name, assigned)| (name.clone(), assigned.start.to_start()));

@@ -8,6 +8,7 @@ mod assignment;
 pub mod base_consumer;
 mod commits;
 mod member;
+mod missing_partitions;
 mod queues;
 pub mod stream_consumer;
 

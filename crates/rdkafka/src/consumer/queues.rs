@@ -13,6 +13,7 @@ use milena_core::time::Instant;
 use parking_lot::Mutex;
 
 use crate::config::NativeClientConfig;
+use crate::error::RDKafkaError;
 use crate::notifier::Notifier;
 
 /// What a queue returns instead of a record.
@@ -20,6 +21,8 @@ pub(super) enum ReadStop {
     /// The queue has reached the end of this partition.
     End(i32),
     Failed(milena::Error),
+    /// An assigned partition does not exist.
+    Missing(RDKafkaError),
 }
 
 pub(super) type ReadResult = Result<ConsumerRecord, ReadStop>;

@@ -122,6 +122,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     }
 
     /// Replaces the assignment. A partition without an offset starts at the committed one.
+    ///
+    /// Polls report a partition that does not exist, and read it once it does. A missing topic is
+    /// reported only after topic.metadata.propagation.max.ms.
     fn assign(&self, partitions: &TopicPartitionList) -> KafkaResult<()> {
         let replaces = true;
         self.base_consumer().assign_partitions(partitions, replaces)
