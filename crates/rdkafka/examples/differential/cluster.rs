@@ -5,12 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use milena::Admin;
+use milena::admin::NewPartitions;
 use milena_broker::{EmbeddedCluster, FaultGuard, Intercept, InterceptAction, NewRecord};
 use milena_protocol::messages::{FetchRequest, JoinGroupRequest, ListOffsetsRequest};
 use milena_protocol::{ApiKey, ErrorCode};
 use parking_lot::Mutex;
 
-use crate::interpreter::host::{GroupView, INITIAL_RECORDS, PARTITIONS, topic_and_index};
+use crate::interpreter::host::{
+    ADDED_PARTITION, GroupView, INITIAL_RECORDS, PARTITIONS, topic_and_index,
+};
 
 /// What clients get when they look up the end of a partition. They do that in the background, so
 /// with the true end it would depend on timing whether they skip a record that the next step
@@ -119,6 +123,18 @@ impl ScriptCluster {
         let (topic, index) = topic_and_index(partition);
         self.cluster.produce(topic, index, &vec![NewRecord::default(); count as usize]).await?;
         Ok(())
+    }
+
+    pub(crate) async fn grow(&self) -> Result<()> {
+        let (topic, index) = topic_and_index(ADDED_PARTITION);
+        if self.cluster.partition_count(topic) > Some(index) {
+            return Ok(());
+        }
+
+        let admin = Admin::new(self.bootstrap())?;
+        admin.create_partitions([NewPartitions::new(topic, index + 1)]).await?.all()?;
+        // The append also waits until the partition has a leader.
+        self.append(ADDED_PARTITION, INITIAL_RECORDS).await
     }
 
     pub(crate) async fn describe_group(&self) -> Result<GroupView> {

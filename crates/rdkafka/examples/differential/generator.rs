@@ -2,7 +2,7 @@
 //!
 //! Each script uses only some kinds of steps, so that those meet each other often. In the
 //! templates, `(x|y)` is a choice, and `P`, `N` and `O` after a `$` are a partition, an offset
-//! within the log, and any offset.
+//! within the log, and any offset. `$Q` is a partition that is the same in the whole template.
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -27,6 +27,11 @@ const CALLS: &[&str] = &[
     "failing-fetch $P OFFSET_OUT_OF_RANGE 1",
     "fail ListOffsets (NOT_LEADER_OR_FOLLOWER|LEADER_NOT_AVAILABLE)",
     "fail OffsetFetch COORDINATOR_LOAD_IN_PROGRESS",
+];
+const DROPPING_QUEUES: &[&str] = &[
+    "split $Q; poll $Q (1|2) (|store); drop-queue $Q",
+    "(split|drop-queue) $P",
+    "split $Q; drop-queue $Q; read; split $Q; poll $Q 2",
 ];
 const COMMITTING: &[&str] = &[
     "store $P $N",
@@ -62,6 +67,7 @@ const HOOKS: &[&str] = &[
     "on (pre|post)-(assign|revoke) (position|assignment)",
     "on pre-(assign|revoke) committed",
     "on pre-assign split *; on pre-revoke poll-queue *",
+    "on (pre|post)-assign split *; on (pre|post)-revoke drop-queue *",
 ];
 const COMMITTING_HOOKS: &[&str] = &[
     "on pre-revoke commit (sync|async)",
@@ -117,9 +123,16 @@ impl ScriptWriter {
             steps.extend(self.select(COMMITTING, 0.5));
         }
         steps.extend(READING);
+        if self.random.random_bool(0.3) {
+            steps.extend(DROPPING_QUEUES);
+        }
+        let may_grow = self.topics != ONE_PARTITION && self.random.random_bool(0.4);
         let mut second_member = None;
         if self.random.random_bool(0.3) {
             steps.extend(self.select(ASSIGNING, 0.5));
+            if may_grow {
+                steps.push("grow; incremental-assign t2(|=$O); poll t2 2");
+            }
             self.write("a", "assign $A");
         } else {
             self.write_group_settings(has_commit_timer);
@@ -127,6 +140,11 @@ impl ScriptWriter {
             second_member = self.choose_second_member();
             if second_member.is_none() {
                 steps.extend(self.select(&["unsubscribe; assign $A"], 0.1));
+            }
+            // With KIP-848, the random member ids would decide who gets the third partition.
+            let is_kip_848 = self.lines.iter().any(|line| line == "set group.protocol consumer");
+            if may_grow && !(is_kip_848 && second_member.is_some()) {
+                steps.push("grow(|; poll t2 2)");
             }
             self.write("a", "subscribe $T(|; settle|; settle)");
         }
@@ -175,6 +193,7 @@ impl ScriptWriter {
 
     fn write_producer(&mut self) {
         let mut steps = vec![SEND, SEND, SEND, "flush", "send u0 3000"];
+        steps.push("grow(| t); send (t2|t:ada|t:grace|t:alan|t:edsger) 10; $S");
         // The largest value has 1,964 bytes without a key, and 1,961 with this one.
         steps.push("send (u0|t:ada) (1961|1962|1964|1965)");
         steps.push("reject \
@@ -271,6 +290,9 @@ impl ScriptWriter {
     fn write(&mut self, prefix: &str, template: &str) {
         let [partition, subscription, assignment] = self.topics;
         let mut text = template.to_owned();
+        if text.contains("$Q") {
+            text = text.replace("$Q", &self.resolve_choices(partition.to_owned()));
+        }
         for (variable, value) in [
             ("$S", SEND),
             ("$P", partition),
@@ -281,13 +303,18 @@ impl ScriptWriter {
         ] {
             text = text.replace(variable, value);
         }
+        let text = self.resolve_choices(text);
+        self.lines
+            .extend(text.split("; ").map(|step| format!("{prefix} {step}").trim().to_owned()));
+    }
+
+    fn resolve_choices(&mut self, mut text: String) -> String {
         while let Some(start) = text.rfind('(') {
             let end = start + text[start..].find(')').expect("a closing parenthesis");
             let choice =
                 self.choose(&text[start + 1..end].split('|').collect::<Vec<_>>()).to_owned();
             text.replace_range(start..=end, &choice);
         }
-        self.lines
-            .extend(text.split("; ").map(|step| format!("{prefix} {step}").trim().to_owned()));
+        text
     }
 }

@@ -113,6 +113,7 @@ async fn serve(
                 steps[started_count - 1].observe(&subject, &value);
             }
             HostCall::Append { partition, count } => cluster.append(&partition, count).await?,
+            HostCall::Grow => cluster.grow().await?,
             HostCall::DescribeGroup => {
                 reply = serde_json::to_string(&cluster.describe_group().await?)?;
             }

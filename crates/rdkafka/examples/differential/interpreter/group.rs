@@ -11,10 +11,12 @@ use rdkafka::ClientConfig;
 use rdkafka::consumer::Consumer;
 
 use super::hooks::HookContext;
-use super::host::{GroupView, Host, HostCall, INITIAL_RECORDS, PARTITIONS, topic_and_index};
+use super::host::{
+    ADDED_PARTITION, GroupView, Host, HostCall, INITIAL_RECORDS, PARTITIONS, topic_and_index,
+};
 use super::member::{LogEnds, ScriptMember};
-use super::wait::{Stuck, wait_for};
-use super::words::parse_number;
+use super::wait::{STUCK_TIMEOUT, Stuck, wait_for};
+use super::words::{parse_number, show_partition_count};
 
 /// The properties that apply unless the script sets them. The timer of auto-commit is off, because
 /// it would race with the steps.
@@ -70,6 +72,10 @@ impl<C: HookContext> ScriptGroup<C> {
     }
 
     pub(super) fn run_step(&mut self, name: &str, step: &[&str]) -> Result<(), Stuck> {
+        let names_added_partition = step.iter().any(|word| word.starts_with(ADDED_PARTITION));
+        if names_added_partition && !self.ends.contains_key(ADDED_PARTITION) {
+            return Ok(());
+        }
         if self.needs_stable_group(name, step[0]) {
             self.settle()?;
         }
@@ -120,6 +126,7 @@ impl<C: HookContext> ScriptGroup<C> {
                 self.unsettled_changes += 1;
                 self.settle()?;
             }
+            ["grow"] => self.grow()?,
             ["close"] => {
                 self.members.remove(name).into_iter().for_each(ScriptMember::close);
                 self.unsettled_changes += 1;
@@ -190,8 +197,8 @@ impl<C: HookContext> ScriptGroup<C> {
         // Until the member polls, the group cannot get past the revocation.
         let is_waiting_for_poll = self.member(name).state().expects_revocation;
         match call {
-            "store" | "store-list" | "pause" | "resume" | "split" | "position" | "assignment"
-            | "fail" => false,
+            "store" | "store-list" | "pause" | "resume" | "split" | "drop-queue" | "position"
+            | "assignment" | "fail" => false,
             // A joining member may or may not get an assignment for its earlier subscription, which
             // could be taken for the final one.
             "subscribe" => self.has_company(name) || !is_waiting_for_poll,
@@ -224,6 +231,19 @@ impl<C: HookContext> ScriptGroup<C> {
         self.unsettled_changes += 1;
     }
 
+    /// Adds a partition to `t`, and lets all members look it up. librdkafka rebalances only after a
+    /// lookup of all topics.
+    fn grow(&mut self) -> Result<(), Stuck> {
+        self.host.grow();
+        self.ends.entry(ADDED_PARTITION.to_owned()).or_insert(INITIAL_RECORDS);
+        for member in self.members.values() {
+            let metadata = member.consumer.fetch_metadata(None, STUCK_TIMEOUT);
+            member.hooks().observe("partitions", show_partition_count(metadata));
+        }
+        self.unsettled_changes += 1;
+        self.settle()
+    }
+
     fn settle(&mut self) -> Result<(), Stuck> {
         if std::mem::take(&mut self.unsettled_changes) == 0 {
             return Ok(());
@@ -251,7 +271,7 @@ impl<C: HookContext> ScriptGroup<C> {
     /// Whether each subscribed partition has an owner, and no member is about to give one up.
     fn has_complete_assignment(&self) -> bool {
         let owned_count = |member: &ScriptMember<C>| member.state().owned.len();
-        PARTITIONS.iter().all(|&partition| {
+        self.ends.keys().all(|partition| {
             let is_subscribed =
                 |member: &ScriptMember<C>| member.topics.contains(topic_and_index(partition).0);
             let mut subscribers = self.members.values().filter(|member| is_subscribed(member));
@@ -343,9 +363,12 @@ impl<C: HookContext> ScriptGroup<C> {
         error: &str,
         times: usize,
     ) -> Result<(), Stuck> {
-        // After this, only the record that is appended below can meet the error.
+        // After this, only the record that is appended below can meet the error, unless the client
+        // is still fetching for a dropped queue.
         self.read(name, &[])?;
-        if self.member(name).readable().iter().any(|readable| readable == partition) {
+        let readable = self.member(name).readable();
+        if readable == self.member(name).fetched() && readable.iter().any(|name| name == partition)
+        {
             self.host.execute(HostCall::FailFetches {
                 client: name.to_owned(),
                 error: error.to_owned(),

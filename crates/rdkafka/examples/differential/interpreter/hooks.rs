@@ -64,6 +64,8 @@ pub(super) struct ProgramState {
     pub(super) assigned: BTreeMap<String, ReadProgress>,
     /// The partitions that the script has paused.
     pub(super) paused: BTreeSet<String>,
+    /// The partitions whose queue the script has dropped, and not split off again.
+    pub(super) dropped_queues: BTreeSet<String>,
     /// The partitions that the callbacks have got from the group.
     pub(super) owned: BTreeSet<String>,
     /// The generation in which the last assignment arrived. KIP-848 has none.
@@ -145,6 +147,12 @@ impl<C: ConsumerContext> Hooks<C> {
             // metadata.
             ["pause" | "resume", _] => return "skipped".to_owned(),
             ["split", partition] => self.split(partition),
+            ["drop-queue", partition] => {
+                if self.queues.lock().remove(partition).is_some() {
+                    self.state.lock().dropped_queues.insert(partition.to_owned());
+                }
+                Ok(())
+            }
             // librdkafka can deliver records during a long revocation, if the partition was still
             // looking up its start.
             ["poll-queue", _] if self.host.needs_workarounds && self.defers("revoke") => {
@@ -222,9 +230,13 @@ impl<C: ConsumerContext> Hooks<C> {
         let (topic, index) = topic_and_index(partition);
         let queue = consumer.split_partition_queue(topic, index).expect("the partition is valid");
         self.queues.lock().insert(partition.to_owned(), queue);
+        let state = &mut *self.state.lock();
+        // The next worker must find the records that the last one has left.
+        if state.dropped_queues.remove(partition) {
+            return Ok(());
+        }
         // librdkafka leaves the records that it has prefetched in the main queue. A pause discards
         // them.
-        let state = &mut *self.state.lock();
         if let Some(progress) = state.assigned.get_mut(partition)
             && !state.paused.contains(partition)
         {

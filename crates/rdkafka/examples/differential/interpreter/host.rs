@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 
 /// The partitions of every script: two of the topic `t`, and one of the topic `u`.
 pub(crate) const PARTITIONS: [&str; 3] = ["t0", "t1", "u0"];
-/// The number of records that each partition has when a script begins.
+/// The partition that the step `grow` adds to `t`.
+pub(crate) const ADDED_PARTITION: &str = "t2";
+/// The number of records that each partition has when a script begins, or when it is added.
 pub(crate) const INITIAL_RECORDS: i64 = 8;
 
 /// Splits a name such as `t1` into its topic and its index.
@@ -30,6 +32,8 @@ pub(crate) enum HostCall {
         partition: String,
         count: i64,
     },
+    /// Creates [`ADDED_PARTITION`], unless it exists.
+    Grow,
     /// Returns a [`GroupView`].
     DescribeGroup,
     /// Returns the values of the committed records that the script has produced, by partition.
@@ -108,6 +112,11 @@ impl Host {
             error: error.into(),
             times,
         });
+    }
+
+    /// Grows the topic `t`, unless an earlier step has done that.
+    pub(super) fn grow(&self) {
+        self.execute(HostCall::Grow);
     }
 
     pub(super) fn heal(&self, client: &str, api: &str) {

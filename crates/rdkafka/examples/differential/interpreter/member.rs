@@ -171,14 +171,22 @@ impl<C: HookContext> ScriptMember<C> {
         self.hooks().observe(call, show_result(result));
     }
 
-    /// Returns the partitions from which the program can expect records.
-    pub(super) fn readable(&self) -> Vec<String> {
+    /// Returns the partitions that the client fetches.
+    pub(super) fn fetched(&self) -> Vec<String> {
         let state = self.state();
-        let readable = state
+        let fetched = state
             .assigned
             .iter()
             .filter(|(name, progress)| !progress.is_stopped && !state.paused.contains(*name));
-        readable.map(|(name, _)| name.clone()).collect()
+        fetched.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns the partitions from which the program can expect records. Those with a dropped queue
+    /// are not among them, so they are never held, and a record of theirs in the main queue shows.
+    pub(super) fn readable(&self) -> Vec<String> {
+        let mut readable = self.fetched();
+        readable.retain(|name| !self.state().dropped_queues.contains(name));
+        readable
     }
 
     fn undrained(&self) -> Vec<String> {
@@ -198,9 +206,9 @@ impl<C: HookContext> ScriptMember<C> {
 
     /// Makes the client report the ends of all partitions again when they are released.
     pub(super) fn hold_for_new_ends(&mut self) {
-        let readable = self.readable();
-        self.consumer.pause(&parse_list(&readable)).expect("a pause succeeds");
-        self.held.extend(readable);
+        let fetched = self.fetched();
+        self.consumer.pause(&parse_list(&fetched)).expect("a pause succeeds");
+        self.held.extend(fetched);
     }
 
     pub(super) fn release_held(&mut self) {

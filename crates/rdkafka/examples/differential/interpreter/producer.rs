@@ -16,7 +16,7 @@ use rdkafka::{ClientConfig, ClientContext, Message};
 
 use super::host::{Host, HostCall, topic_and_index};
 use super::wait::{STUCK_TIMEOUT, Stuck, wait_for};
-use super::words::{parse_number, show_error, show_result};
+use super::words::{parse_number, show_error, show_partition_count, show_result};
 
 struct DeliveryRecorder {
     message_timeout: Duration,
@@ -90,6 +90,12 @@ impl ScriptProducer {
         match *step {
             ["flush"] => {}
             ["send", target, size] => self.send(target, parse_number(size)),
+            ["grow", ref topic @ ..] => {
+                self.host.grow();
+                let client = self.producer.client();
+                let metadata = client.fetch_metadata(topic.first().copied(), STUCK_TIMEOUT);
+                self.host.observe("p partitions", show_partition_count(metadata));
+            }
             ["sleep", millis] => std::thread::sleep(Duration::from_millis(parse_number(millis))),
             ["fail", api, error, times] => {
                 self.host.fail_requests("p", api, error, Some(parse_number(times)));

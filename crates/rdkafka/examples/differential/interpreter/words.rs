@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::str::FromStr;
 
 use rdkafka::error::{KafkaError, KafkaResult};
+use rdkafka::metadata::Metadata;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::host::topic_and_index;
@@ -73,6 +74,16 @@ pub(super) fn show_list(list: KafkaResult<TopicPartitionList>) -> String {
     }
     words.sort();
     format!("[{}]", words.join(" "))
+}
+
+/// Shows how many partitions the topic `t` has.
+pub(super) fn show_partition_count(metadata: KafkaResult<Metadata>) -> String {
+    let metadata = match metadata {
+        Ok(metadata) => metadata,
+        Err(error) => return show_error(&error),
+    };
+    let topic = metadata.topics().iter().find(|topic| topic.name() == "t");
+    topic.map_or(0, |topic| topic.partitions().len()).to_string()
 }
 
 pub(super) fn show_result(result: KafkaResult<()>) -> String {
