@@ -76,7 +76,7 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         },
     },
     ListedDifference {
-        name: "A record for a missing topic always fails in its delivery callback",
+        name: "A record for a topic that has never existed fails in its delivery callback",
         changes_state: false,
         explains: |mismatch| {
             mismatch.only_replaces("UnknownTopic in send", "UnknownTopicOrPartition")
