@@ -48,6 +48,15 @@ def test_order_survives_its_leader(kafka: KafkaCluster) -> None:
     kafka.report().assert_clean()
 
 
+@pytest.mark.kafka(properties={"broker.session.timeout.ms": 600_000})
+def test_restarted_broker_does_not_count_before_it_has_joined(kafka: KafkaCluster) -> None:
+    # Broker 1 is the controller. While it is paused, broker 2 stays in the ISR after its restart.
+    with kafka.pause(1):
+        kafka.kill(2).end()
+        with pytest.raises(ClusterError, match=r"in-sync replicas \[2\] are down"):
+            kafka.wait_for_leader("orders", 0, in_sync=3, timeout=0)
+
+
 @pytest.mark.kafka(brokers=1, secured=True, properties={"group.initial.rebalance.delay.ms": 0})
 def test_group_on_a_secured_cluster(kafka: KafkaCluster) -> None:
     assert kafka.librdkafka_config(admin=True)["sasl.username"] == "admin"

@@ -18,6 +18,9 @@ pub struct BrokerStatus {
     pub bootstrap: String,
     /// Whether the broker is running.
     pub state: BrokerState,
+    /// Whether the controller has sent it the metadata since its start. Until then, the controller
+    /// may not have noticed a quick restart, and may still list it as a leader and as in sync.
+    pub has_joined: bool,
     /// Whether it is the controller. A killed controller counts until its session times out.
     pub is_controller: bool,
     /// Number of partitions that it leads, according to the controller.
@@ -81,6 +84,9 @@ impl EmbeddedCluster {
                 Some(broker) if broker.context().gate.is_closed() => BrokerState::Paused,
                 Some(_) => BrokerState::Running,
             },
+            has_joined: brokers
+                .get(id)
+                .is_some_and(|broker| broker.context().metadata_cache.is_loaded()),
             is_controller: controller == Some(*id),
             leader_count: partitions().filter(|partition| partition.leader == *id).count(),
             has_failed_disk: brokers

@@ -390,10 +390,12 @@ async fn wait_for_leader(
 ) -> ControlResult {
     let deadline = Instant::now() + timeout;
     loop {
-        let found = partition(cluster, topic, id);
         // The controller keeps a killed broker as leader and in the ISR until its session expires,
-        // so also check which brokers run.
-        let running = cluster.running();
+        // or until it notices the restart. So also check which brokers have joined, and do that
+        // first, or the leader could be from before the join.
+        let joined = cluster.status().into_iter().filter(|broker| broker.has_joined);
+        let running: Vec<i32> = joined.map(|broker| broker.id).collect();
+        let found = partition(cluster, topic, id);
         let is_down = |broker: &&i32| !running.contains(broker);
         let down: Vec<_> = found.isr.iter().filter(is_down).collect();
 
