@@ -316,7 +316,7 @@ class KafkaCluster:
         timeout: float | None = None,
     ) -> Group:
         """Waits for a number of members, or for commits of all records. By default: for a stable
-        group.
+        group. Members get up to 3 s to find their positions, so that they miss no later record.
         """
         __tracebackhide__ = True
         return wait(self._group(group, members, caught_up, timeout))

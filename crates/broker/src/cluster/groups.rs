@@ -1,6 +1,6 @@
 //! Reads the groups from their coordinators, so that a test needs no admin client.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
@@ -9,16 +9,20 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::records::Remainder;
-use super::{ClusterError, EmbeddedCluster, WAIT_TIMEOUT, is_unavailable};
-use crate::coordinator::group::{CONSUMER_PROTOCOL_TYPE, LeavingMember, decode_embedded};
+use super::{ClusterError, EmbeddedCluster, WAIT_TIMEOUT, is_unavailable, leads};
+use crate::coordinator::group::{
+    CONSUMER_PROTOCOL_TYPE, LeavingMember, decode_embedded, share_members, share_state,
+};
+use crate::coordinator::share::NO_START_OFFSET;
 use crate::metadata_cache::OFFSETS_TOPIC;
 use crate::node::BrokerContext;
+use crate::node::share_groups::describe_offsets;
 use crate::tasks::BoxFuture;
 
 /// Pause before a coordinator is asked again.
 pub(super) const RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
 
-/// A consumer group. See [`EmbeddedCluster::group`].
+/// A consumer group or a share group. See [`EmbeddedCluster::group`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct GroupStatus {
@@ -28,7 +32,8 @@ pub struct GroupStatus {
     pub state: String,
     /// Its members.
     pub members: Vec<GroupMemberStatus>,
-    /// All partitions of the topics for which it has an assignment or a committed offset.
+    /// All partitions of the topics for which it has a subscription, an assignment or a committed
+    /// offset.
     pub offsets: Vec<GroupOffset>,
 }
 
@@ -52,11 +57,12 @@ pub struct GroupOffset {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The committed offset.
+    /// The committed offset. For a share group, it is the start offset.
     pub committed: Option<i64>,
     /// The high watermark.
     pub end: i64,
-    /// Whether only markers and aborted records follow the committed offset.
+    /// Whether only markers and aborted records follow the committed offset, and all of them are
+    /// replicated.
     pub is_caught_up: bool,
 }
 
@@ -75,6 +81,16 @@ struct Membership {
     members: Vec<GroupMemberStatus>,
 }
 
+/// The committed offsets of a group, by topic and partition.
+type CommittedOffsets = BTreeMap<String, BTreeMap<i32, i64>>;
+
+/// A group with the details that only waits and scenarios need.
+pub(super) struct GroupDetails {
+    pub(super) status: GroupStatus,
+    pub(super) subscribed_topics: BTreeSet<String>,
+    pub(super) is_share_group: bool,
+}
+
 impl EmbeddedCluster {
     /// Returns the ids of the groups, sorted.
     ///
@@ -83,15 +99,8 @@ impl EmbeddedCluster {
     pub async fn groups(&self) -> Result<Vec<String>, ClusterError> {
         let list = || -> BoxFuture<'_, _> {
             Box::pin(async {
-                let count = self.partition_count(OFFSETS_TOPIC).unwrap_or(0);
-                let leaders: Option<BTreeSet<i32>> =
-                    (0..count).map(|partition| self.leader(OFFSETS_TOPIC, partition)).collect();
-
                 let mut ids = BTreeSet::new();
-                for leader in &leaders.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)? {
-                    let broker = self
-                        .available_broker(*leader)
-                        .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+                for broker in self.coordinators(OFFSETS_TOPIC)? {
                     ids.extend(broker.groups.list().await?.into_iter().map(|group| group.group_id));
                 }
                 Ok(ids.into_iter().collect())
@@ -101,48 +110,74 @@ impl EmbeddedCluster {
         self.ask_coordinator("the coordinators of all groups", list).await
     }
 
-    /// Returns the members and offsets of a consumer group. A group that does not exist has the
-    /// state `Dead`.
+    /// Returns the members and offsets of a consumer group or a share group. A group that does not
+    /// exist has the state `Dead`.
     ///
     /// # Errors
     /// [`ClusterError::TimedOut`] if the coordinator or a leader is missing for 30 s;
     /// [`ClusterError::UnreadableLog`].
     pub async fn group(&self, id: &str) -> Result<GroupStatus, ClusterError> {
-        let mut status = GroupStatus {
+        Ok(self.group_details(id).await?.status)
+    }
+
+    pub(super) async fn group_details(&self, id: &str) -> Result<GroupDetails, ClusterError> {
+        let status = GroupStatus {
             id: id.to_owned(),
             state: "Dead".to_owned(),
             members: Vec::new(),
             offsets: Vec::new(),
         };
         if self.partition_count(OFFSETS_TOPIC).is_none() {
-            return Ok(status);
+            let subscribed_topics = BTreeSet::new();
+            return Ok(GroupDetails { status, subscribed_topics, is_share_group: false });
         }
 
         let describe = || -> BoxFuture<'_, _> {
             Box::pin(async {
                 let broker = self.group_coordinator(id)?;
-                let membership = describe_members(&broker, id).await?;
-                let reply = broker.groups.offsets(id.to_owned(), None, None).await;
-                Ok((membership, reply.receive().await?.committed))
+                let mut details = GroupDetails {
+                    status: status.clone(),
+                    subscribed_topics: BTreeSet::new(),
+                    is_share_group: false,
+                };
+
+                let mut membership = describe_members(&broker, id).await?;
+                if membership.is_none() {
+                    membership = describe_share_members(&broker, id).await?;
+                    details.is_share_group = membership.is_some();
+                }
+                if let Some(Membership { state, members }) = membership {
+                    details.status.state = state;
+                    details.status.members = members;
+                }
+
+                let subscribed = broker.groups.subscribed_topics(id.to_owned()).await;
+                details.subscribed_topics = subscribed.receive().await?;
+
+                let committed = if details.is_share_group {
+                    start_offsets(&broker, id).await?
+                } else {
+                    committed_offsets(&broker, id).await?
+                };
+                Ok((details, committed))
             })
         };
-        let (membership, committed) =
+        let (mut details, committed) =
             self.ask_coordinator(&format!("the coordinator of group {id}"), describe).await?;
-        if let Some(Membership { state, members }) = membership {
-            status.state = state;
-            status.members = members;
-        }
+        let status = &mut details.status;
 
+        // The assignments alone are not enough, because the members of a classic group have none
+        // during a rebalance. A topic without a commit would then be missing, and the group would
+        // seem to have caught up.
         let assigned =
             status.members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
-        let topics: BTreeSet<String> = assigned.chain(committed.keys()).cloned().collect();
+        let topics: BTreeSet<String> =
+            assigned.chain(&details.subscribed_topics).chain(committed.keys()).cloned().collect();
 
         for topic in topics {
             for partition in 0..self.partition_count(&topic).unwrap_or(0) {
-                let committed = committed
-                    .get(&topic)
-                    .and_then(|topic| topic.get(&partition))
-                    .map(|value| value.offset);
+                let committed =
+                    committed.get(&topic).and_then(|topic| topic.get(&partition)).copied();
                 let Remainder { end, is_empty: is_caught_up } =
                     self.remainder(&topic, partition, committed.unwrap_or(0)).await?;
                 status.offsets.push(GroupOffset {
@@ -155,11 +190,11 @@ impl EmbeddedCluster {
             }
         }
 
-        Ok(status)
+        Ok(details)
     }
 
-    /// Removes the members with this `client.id` from their groups, as if their sessions had timed
-    /// out. Returns how many were removed.
+    /// Removes the members with this `client.id` from their consumer groups, as if their sessions
+    /// had timed out. Returns how many were removed.
     ///
     /// # Errors
     /// Like [`groups`](Self::groups).
@@ -215,6 +250,22 @@ impl EmbeddedCluster {
         (!is_unavailable(&broker)).then_some(broker)
     }
 
+    /// Returns the leaders of an internal topic, if all of them have got their roles. A broker
+    /// learns of its election after the controller has saved it. Until then, it would answer with a
+    /// list that silently lacks the groups or transactions of that partition.
+    pub(super) fn coordinators(&self, topic: &str) -> Result<Vec<Arc<BrokerContext>>, ErrorCode> {
+        let mut ids = BTreeSet::new();
+        for partition in 0..self.partition_count(topic).unwrap_or(0) {
+            match self.leader(topic, partition) {
+                Some(id) if leads(&self.brokers.lock(), id, topic, partition) => ids.insert(id),
+                _ => return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE),
+            };
+        }
+
+        let available = |id| self.available_broker(id).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        ids.into_iter().map(available).collect()
+    }
+
     pub(super) fn group_coordinator(&self, group: &str) -> Result<Arc<BrokerContext>, ErrorCode> {
         // Any available broker can compute which partition of `__consumer_offsets` holds the group.
         // The leader of that partition is the coordinator.
@@ -259,10 +310,6 @@ async fn describe_members(
     broker: &BrokerContext,
     group: &str,
 ) -> Result<Option<Membership>, ErrorCode> {
-    let flatten = |topic: String, numbers: Vec<i32>| {
-        numbers.into_iter().map(move |number| (topic.clone(), number))
-    };
-
     if let Some(classic) = broker.groups.describe(group.to_owned()).await.receive().await? {
         let is_of_consumers = classic.protocol_type == CONSUMER_PROTOCOL_TYPE;
         let members = classic.members.into_iter().map(|member| {
@@ -295,4 +342,67 @@ async fn describe_members(
         GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
     });
     Ok(Some(Membership { state: described.group_state, members: members.collect() }))
+}
+
+/// Like [`describe_members`], for a share group.
+async fn describe_share_members(
+    broker: &BrokerContext,
+    group: &str,
+) -> Result<Option<Membership>, ErrorCode> {
+    let response = broker
+        .groups
+        .submit_to_share_group(group, |context, id| Ok(share_members::describe(context, id)));
+    let described = response.await.receive().await?;
+    if !described.error_code.is_ok() {
+        return Ok(None);
+    }
+
+    let members = described.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        let partitions =
+            topics.flat_map(|topic| flatten(topic.topic_name, topic.partitions)).collect();
+        GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
+    });
+    Ok(Some(Membership { state: described.group_state, members: members.collect() }))
+}
+
+fn flatten(topic: String, numbers: Vec<i32>) -> impl Iterator<Item = (String, i32)> {
+    numbers.into_iter().map(move |number| (topic.clone(), number))
+}
+
+async fn committed_offsets(
+    broker: &BrokerContext,
+    group: &str,
+) -> Result<CommittedOffsets, ErrorCode> {
+    let fetched = broker.groups.offsets(group.to_owned(), None, None).await.receive().await?;
+
+    let mut offsets = CommittedOffsets::new();
+    for (topic, partitions) in &fetched.committed {
+        let partitions = partitions.iter().map(|(number, value)| (*number, value.offset));
+        offsets.insert(topic.clone(), partitions.collect());
+    }
+    Ok(offsets)
+}
+
+/// Returns the start offsets of a share group. A partition has none before its first fetch.
+async fn start_offsets(broker: &BrokerContext, group: &str) -> Result<CommittedOffsets, ErrorCode> {
+    let response = broker.groups.submit_to_share_group(group, |context, id| {
+        Ok(share_state::initialized_partitions(context, id))
+    });
+
+    let mut offsets = CommittedOffsets::new();
+    for (topic, numbers) in response.await.receive().await? {
+        let Some(id) = broker.metadata_cache.load().topic(&topic).map(|topic| topic.id) else {
+            continue;
+        };
+
+        let partitions = numbers.into_iter().map(|number| (id, number)).collect();
+        let described = describe_offsets(broker, group, &partitions).await?;
+        let started = described
+            .into_values()
+            .filter(|partition| partition.start_offset != NO_START_OFFSET)
+            .map(|partition| (partition.partition_index, partition.start_offset));
+        offsets.insert(topic, started.collect());
+    }
+    Ok(offsets)
 }

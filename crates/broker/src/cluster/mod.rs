@@ -5,6 +5,7 @@ mod builder;
 mod error;
 mod faults;
 mod groups;
+mod positions;
 mod records;
 pub mod report;
 mod runtime;

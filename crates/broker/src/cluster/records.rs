@@ -1,6 +1,7 @@
 //! Reads and writes the records of a topic in the logs of its leaders, so that a test needs no
 //! client for that.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::{ClusterError, EmbeddedCluster, POLL_INTERVAL, WAIT_TIMEOUT, is_unavailable};
 use crate::BrokerError;
 use crate::faults::journal::{JournalPartition, SeenAppend, SeenResponse};
-use crate::metadata_cache::is_internal_topic;
+use crate::metadata_cache::{TRANSACTION_STATE_TOPIC, is_internal_topic};
 use crate::replica_manager::{AppendRejection, Appended, LeaderAppend, Partition, PartitionView};
 use crate::tasks::{Clock, MAX_TIMEOUT, blocking};
 
@@ -25,6 +26,9 @@ use crate::tasks::{Clock, MAX_TIMEOUT, blocking};
 const READ_BYTES: usize = 4 << 20;
 /// The maximum size of a decompressed batch. Brokers refuse larger ones.
 pub(super) const MAX_BATCH_INFLATED: usize = 256 << 20;
+/// How long a read waits for writes that are acknowledged but not readable yet. They normally take
+/// milliseconds. There must be a limit, because a fault can hold them back for a whole test.
+const PENDING_WRITES_TIMEOUT: Duration = Duration::from_secs(5);
 /// The transient errors of an append, which go away when there is a new leader or when replicas
 /// return.
 const TRANSIENT_ERRORS: [ErrorCode; 3] = [
@@ -77,16 +81,17 @@ pub struct StoredRecord {
 pub(super) struct Remainder {
     /// The high watermark.
     pub(super) end: i64,
-    /// Whether this part has only markers and aborted records.
+    /// Whether this part has only markers and aborted records, and the log ends with it.
     pub(super) is_empty: bool,
 }
 
 impl EmbeddedCluster {
     /// Returns the records of a topic below the high watermarks, sorted by partition and offset.
     ///
-    /// That includes all records that were acknowledged with acks=all, including those of open and
-    /// aborted transactions. Waits until each partition has a leader. Dropping the future has no
-    /// effect.
+    /// That includes all records that were acknowledged before the call, including those of open
+    /// and aborted transactions. With acks=1, a record is only missing if a fault loses it, or
+    /// keeps it from being replicated for 5 s. Waits until each partition has a leader. Dropping
+    /// the future has no effect.
     ///
     /// ```
     /// # use milena_broker::EmbeddedCluster;
@@ -105,16 +110,19 @@ impl EmbeddedCluster {
     /// [`ClusterError::TimedOut`] if a partition has no leader for 30 s.
     pub async fn records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
         let only_committed = false;
+        self.wait_for_pending_writes(topic, only_committed).await;
         self.read_topic(topic, only_committed).await
     }
 
     /// Like [`records`](Self::records), but only those that a consumer with
-    /// `isolation.level=read_committed` gets.
+    /// `isolation.level=read_committed` gets. It waits up to 5 s for the markers of transactions
+    /// that have ended, so you can call it as soon as a commit returns.
     ///
     /// # Errors
     /// Like [`records`](Self::records).
     pub async fn committed_records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
         let only_committed = true;
+        self.wait_for_pending_writes(topic, only_committed).await;
         self.read_topic(topic, only_committed).await
     }
 
@@ -267,7 +275,73 @@ impl EmbeddedCluster {
         Ok(Some(seen))
     }
 
-    async fn read_topic(
+    /// Waits until the writes that were acknowledged so far are readable. A leader acknowledges a
+    /// record with acks=1 before it is replicated, and a coordinator acknowledges the end of a
+    /// transaction before it writes the markers. Later writes do not prolong the wait.
+    pub(super) async fn wait_for_pending_writes(&self, topic: &str, only_committed: bool) {
+        let waiting = async {
+            for partition in 0..self.partition_count(topic).unwrap_or(0) {
+                self.wait_for_replication(topic, partition).await;
+            }
+            if only_committed {
+                self.wait_for_markers(topic).await;
+            }
+        };
+
+        // After the timeout, the caller reads what is there.
+        let _ = self.runtime.run(async { timeout(PENDING_WRITES_TIMEOUT, waiting).await }).await;
+    }
+
+    async fn wait_for_replication(&self, topic: &str, partition: i32) {
+        let mut end = i64::MAX;
+
+        // The wait can end with its leader, because the read itself waits until the high watermark
+        // of a new leader has reached the end of its log.
+        while let Some(leader) = self.leader_replica(topic, partition) {
+            end = end.min(leader.reader().log_end_offset());
+            if leader.high_watermark() >= end {
+                return;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn wait_for_markers(&self, topic: &str) {
+        let may_have_open_transaction = |partition| {
+            self.leader_replica(topic, partition)
+                .is_none_or(|leader| leader.last_stable_offset() < leader.high_watermark())
+        };
+        let partitions = 0..self.partition_count(topic).unwrap_or(0);
+
+        let mut awaited: Option<BTreeSet<String>> = None;
+        while partitions.clone().any(may_have_open_transaction) {
+            if let Ok(ending) = self.ending_transactions(topic).await {
+                let awaited = awaited.get_or_insert_with(|| ending.clone());
+                awaited.retain(|id| ending.contains(id));
+                if awaited.is_empty() {
+                    return;
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns the transactional ids that have written to a topic, and whose markers are not
+    /// complete although their transaction is decided.
+    async fn ending_transactions(&self, topic: &str) -> Result<BTreeSet<String>, ErrorCode> {
+        let mut ids = BTreeSet::new();
+        for broker in self.coordinators(TRANSACTION_STATE_TOPIC)? {
+            let topic = topic.to_owned();
+            let listed = broker.transactions.list(move |transaction| {
+                transaction.status.needs_markers()
+                    && transaction.partitions.iter().any(|partition| partition.topic == topic)
+            });
+            ids.extend(listed.await?.into_iter().map(|listed| listed.transactional_id));
+        }
+        Ok(ids)
+    }
+
+    pub(super) async fn read_topic(
         &self,
         topic: &str,
         only_committed: bool,
@@ -312,6 +386,9 @@ impl EmbeddedCluster {
                 is_empty = batch.is_control() || is_aborted(batch.header(), &aborted);
                 Ok(is_empty)
             })?;
+
+            // A record above the high watermark may have been acknowledged with acks=1.
+            is_empty &= view.log.log_end_offset() <= view.high_watermark;
             Ok(Remainder { end: view.high_watermark, is_empty })
         };
         self.read_partition(topic, partition, read).await

@@ -3,9 +3,11 @@
 use std::future::IntoFuture;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::groups::{GroupOffset, GroupStatus, RETRY_INTERVAL};
+use super::groups::{GroupDetails, GroupOffset, GroupStatus, RETRY_INTERVAL};
+use super::positions::PositionsWait;
 use super::records::StoredRecord;
 use super::{ClusterError, EmbeddedCluster, MAX_NAMED_PARTITIONS, WAIT_TIMEOUT};
 use crate::tasks::{BoxFuture, MAX_TIMEOUT};
@@ -40,6 +42,8 @@ pub struct GroupWait<'a> {
     members: Option<usize>,
     is_caught_up: bool,
     timeout: Duration,
+    /// Exists while the group is stable with the wanted members.
+    positions: Mutex<Option<PositionsWait>>,
 }
 
 impl EmbeddedCluster {
@@ -53,6 +57,7 @@ impl EmbeddedCluster {
     }
 
     /// Waits until a group is stable and has a member, or else for the conditions that you add.
+    /// Without a condition, it waits for positions like [`members`](GroupWait::members).
     ///
     /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with
     /// [`ClusterError::UnreadableLog`].
@@ -63,6 +68,7 @@ impl EmbeddedCluster {
             members: None,
             is_caught_up: false,
             timeout: WAIT_TIMEOUT,
+            positions: Mutex::default(),
         }
     }
 
@@ -118,7 +124,9 @@ impl RecordsWait<'_> {
     }
 
     async fn look(&self) -> Result<Progress<Vec<StoredRecord>>, ClusterError> {
-        let records = self.cluster.committed_records(&self.topic).await?;
+        // Writes in progress are left to a later look, because there may be enough without them.
+        let only_committed = true;
+        let records = self.cluster.read_topic(&self.topic, only_committed).await?;
         if records.len() >= self.count {
             return Ok(Progress::Done(records));
         }
@@ -152,6 +160,11 @@ impl GroupWait<'_> {
 
     /// Waits until the group has exactly this number of members, and no rebalance is in progress.
     /// The group must exist even if the number is 0.
+    ///
+    /// It then waits until each partition has an owner with a position, so that even a member with
+    /// `auto.offset.reset=latest` gets the next record. A committed offset shows that position, and
+    /// so does a fetch with the owner's `client.id`. This part of the wait ends after 3 s without
+    /// an error, because a member that is paused or does not poll never fetches.
     pub fn members(mut self, count: usize) -> Self {
         self.members = Some(count);
         self
@@ -164,15 +177,24 @@ impl GroupWait<'_> {
     }
 
     async fn look(&self) -> Result<Progress<GroupStatus>, ClusterError> {
-        let group = self.cluster.group(&self.group).await?;
+        let details = self.cluster.group_details(&self.group).await?;
+        let group = &details.status;
 
         let is_stable = group.state == "Stable";
         let has_members = match self.members {
             Some(count) => group.members.len() == count && (is_stable || group.state == "Empty"),
             None => is_stable || self.is_caught_up,
         };
-        if has_members && (!self.is_caught_up || group.is_caught_up()) {
-            return Ok(Progress::Done(group));
+        let needs_positions = self.members.is_some() || !self.is_caught_up;
+        let unready = if has_members && needs_positions {
+            self.unready_partitions(&details)
+        } else {
+            *self.positions.lock() = None;
+            Vec::new()
+        };
+
+        if has_members && unready.is_empty() && (!self.is_caught_up || group.is_caught_up()) {
+            return Ok(Progress::Done(details.status));
         }
 
         if group.state == "Dead" {
@@ -182,6 +204,7 @@ impl GroupWait<'_> {
         let members: Vec<&str> =
             group.members.iter().map(|member| member.client_id.as_str()).collect();
         let mut found = vec![format!("it is {} with the members {members:?}", group.state)];
+        found.extend(unready.into_iter().take(MAX_NAMED_PARTITIONS));
         if self.is_caught_up {
             let behind = group.offsets.iter().filter(|offset| !offset.is_caught_up);
             for offset in behind.take(MAX_NAMED_PARTITIONS) {
@@ -195,6 +218,15 @@ impl GroupWait<'_> {
         }
 
         Ok(Progress::Waiting(found.join("; ")))
+    }
+
+    fn unready_partitions(&self, group: &GroupDetails) -> Vec<String> {
+        let members = &group.status.members;
+
+        let mut positions = self.positions.lock();
+        positions.take_if(|wait| !wait.is_for(members));
+        let wait = positions.get_or_insert_with(|| PositionsWait::begin(self.cluster, members));
+        wait.unready_partitions(group)
     }
 }
 

@@ -8,6 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::fetch_watch::FetchWatches;
+
 /// The maximum number of clients that are listed. Further clients are still served.
 const MAX_CLIENTS: usize = 500;
 /// The maximum number of partitions of one client whose silence is measured.
@@ -39,6 +41,7 @@ pub struct ClientStatus {
 pub(crate) struct ClientTable {
     clients: Mutex<BTreeMap<(String, String), Arc<ClientActivity>>>,
     is_measuring: AtomicBool,
+    pub(crate) fetch_watches: FetchWatches,
 }
 
 /// The appends of a client. Each of its connections holds a reference.

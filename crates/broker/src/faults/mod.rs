@@ -5,6 +5,7 @@
 //! clients did meanwhile.
 
 mod client_activity;
+mod fetch_watch;
 mod intercept;
 pub(crate) mod journal;
 mod machine;
@@ -28,6 +29,7 @@ use self::stream::LinkState;
 
 pub use self::client_activity::ClientStatus;
 pub(crate) use self::client_activity::{ClientActivity, ClientTable};
+pub(crate) use self::fetch_watch::{ClientFetch, FetchWatch};
 pub(crate) use self::intercept::{
     Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts,
     SelectedRequest,

@@ -36,8 +36,8 @@ use super::leader_hints::LeaderHints;
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 use crate::configs::{QuotaType, ReplicaSelector};
-use crate::faults::MockedPartition;
 use crate::faults::journal::{ClientAction, JournalPartition, JournalRecorder, SeenFetch};
+use crate::faults::{ClientFetch, MockedPartition};
 use crate::network::{CloseReason, Reply};
 use crate::node::BrokerContext;
 use crate::replica_manager::fetch_session::{
@@ -113,12 +113,15 @@ async fn respond(
         }
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
+    if !is_follower {
+        record_in_watches(&context, &session.partitions);
+    }
 
     // As in Kafka, an unknown isolation level is an error only if there is a partition to read, and
     // its code is UNKNOWN_SERVER_ERROR. Reading uncommitted records instead would hide the client's
     // mistake.
     if !(0..=READ_COMMITTED).contains(&request.isolation_level)
-        && session.partitions.any(|topic, partition| fetch.find(topic, partition).is_ok())
+        && session.partitions.keys().any(|(topic, partition)| fetch.find(topic, partition).is_ok())
     {
         session.finish_without_reading();
         let error_code = ErrorCode::UNKNOWN_SERVER_ERROR;
@@ -156,6 +159,21 @@ async fn respond(
         quota.record(frame.len() as f64);
     }
     Ok((frame, result.reservation))
+}
+
+/// Tells the waits for a group that this client has positions in these partitions.
+fn record_in_watches(context: &RequestContext, partitions: &CachedPartitions) {
+    let fetches = partitions.keys().filter_map(|(key, partition)| {
+        let topic = if context.version() >= TOPIC_ID_VERSION {
+            context.topic_name(key.id).ok()?.to_string()
+        } else {
+            key.name.clone()
+        };
+        let client_id = context.head.client_id.clone().unwrap_or_default();
+        Some(ClientFetch { client_id, topic, partition })
+    });
+
+    context.broker.faults.clients.fetch_watches.record(fetches);
 }
 
 fn random_session_id() -> i32 {

@@ -490,10 +490,9 @@ impl CachedPartitions {
         }
     }
 
-    /// Whether the condition holds for the topic and the number of any partition, including idle
-    /// ones.
-    pub(crate) fn any(&self, condition: impl Fn(&TopicKey, i32) -> bool) -> bool {
-        self.indexes.keys().any(|(topic, partition)| condition(topic, *partition))
+    /// The topic and the number of each partition, including idle ones.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (&TopicKey, i32)> {
+        self.indexes.keys().map(|(topic, partition)| (&**topic, *partition))
     }
 
     /// Looks up a partition, and registers the waiter with it if necessary. Returns true if the

@@ -21,3 +21,4 @@ mod rebalance;
 mod settings;
 mod support;
 mod transactions;
+mod waits;

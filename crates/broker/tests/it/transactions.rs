@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use milena_broker::{EmbeddedCluster, Intercept, InterceptAction};
+use milena_broker::{EmbeddedCluster, Intercept, InterceptAction, NewRecord};
 use milena_protocol::messages::*;
 use milena_protocol::records::{RecordBatches, Seal};
 use milena_protocol::{ApiKey, ErrorCode, Request};
@@ -236,6 +236,39 @@ async fn transactions_33_partitions_are_added_all_or_none() {
     producer.epoch += 1;
     assert_eq!(producer.add(2, &[0]).await, [ErrorCode::PRODUCER_FENCED]);
     assert_eq!(producer.add(1, &[0]).await, [ErrorCode::INVALID_PRODUCER_EPOCH]);
+}
+
+/// The coordinator acknowledges a commit before it writes the markers.
+#[tokio::test]
+async fn cluster_15_committed_records_include_an_acknowledged_commit() {
+    let mut producer = Producer::start(2, 2).await;
+    producer.write(&[0, 1]).await;
+    assert_eq!(producer.cluster.committed_records("t").await.unwrap(), []);
+
+    let delay = InterceptAction::delay(Duration::from_millis(100));
+    let _fault = producer.cluster.intercept(Intercept::on(ApiKey::WriteTxnMarkers), delay).unwrap();
+    producer.end(true).await;
+
+    assert_eq!(producer.cluster.committed_records("t").await.unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn cluster_15_report_finds_the_keys_of_an_acknowledged_commit() {
+    let mut producer = Producer::start(2, 2).await;
+    producer.cluster.start_journal();
+    producer.cluster.create_topic("input", 1, 1).await.unwrap();
+    producer.cluster.produce("input", 0, &[NewRecord::new("key", "a")]).await.unwrap();
+
+    // The intercept can only delay a marker that goes to another broker.
+    let coordinator = producer.cluster.leader(COORDINATOR.0, COORDINATOR.1);
+    let remote = i32::from(producer.cluster.leader("t", 0) == coordinator);
+    producer.write(&[remote]).await;
+
+    let delay = InterceptAction::delay(Duration::from_millis(100));
+    let _fault = producer.cluster.intercept(Intercept::on(ApiKey::WriteTxnMarkers), delay).unwrap();
+    producer.end(true).await;
+
+    producer.cluster.report().expect_keys("input", "t").await.unwrap().assert_clean();
 }
 
 /// The killed broker also leads a partition of the transaction.

@@ -87,6 +87,11 @@ impl ReportRequest<'_> {
             return Err(ClusterError::UnknownTopic(input.clone()));
         }
 
+        for (_, output) in &expected.keys {
+            let only_committed = true;
+            cluster.wait_for_pending_writes(output, only_committed).await;
+        }
+
         // Copy the journal before reading the logs. Otherwise an append in between would be in the
         // journal but not in the logs, and would be reported as lost.
         let Some(journal) = cluster.journal.copy() else {

@@ -1,6 +1,6 @@
 //! [`GroupCoordinator`]: passes requests to the groups that this broker coordinates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::ConsumerGroupHeartbeatResponse;
@@ -209,6 +209,20 @@ impl GroupCoordinator {
         let key = OperationKey::Shared(group_id.clone());
         self.runtime
             .submit_by_key(key, move |context, to| listing::describe(context, to, &group_id))
+            .await
+    }
+
+    /// Returns the topics to which the members of a group subscribe.
+    pub(crate) async fn subscribed_topics(
+        &self,
+        group_id: String,
+    ) -> PendingResponse<BTreeSet<String>> {
+        let key = OperationKey::Shared(group_id.clone());
+        self.runtime
+            .submit_by_key(key, move |context, to| {
+                let topics = listing::subscribed_topics(context, &group_id);
+                context.respond(to, Ok(topics));
+            })
             .await
     }
 

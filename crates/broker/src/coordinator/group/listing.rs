@@ -1,6 +1,8 @@
 //! ListGroups and DescribeGroups.
 
-use super::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
+use std::collections::BTreeSet;
+
+use super::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, topics_of};
 use super::context::GroupContext;
 use super::description::{GroupDescription, GroupListing};
 use super::state::GroupState;
@@ -68,4 +70,19 @@ pub(super) fn describe(
         }),
     };
     context.respond(to, Ok(description));
+}
+
+/// Returns the topics to which the members of a group of any type subscribe, also during a
+/// rebalance. There are none if the subscriptions cannot be read.
+pub(super) fn subscribed_topics(context: &GroupContext<'_>, group_id: &str) -> BTreeSet<String> {
+    if let Some(group) = context.state.membership(group_id) {
+        return group.subscribed_topics().cloned().collect();
+    }
+
+    match context.transient.classic.get(group_id) {
+        Some(group) if group.protocol_type() == CONSUMER_PROTOCOL_TYPE => {
+            topics_of(group.subscriptions()).unwrap_or_default()
+        }
+        _ => BTreeSet::new(),
+    }
 }

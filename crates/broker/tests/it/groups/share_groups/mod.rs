@@ -49,6 +49,28 @@ async fn share_51_added_partition_starts_at_its_first_record() {
 }
 
 #[tokio::test]
+async fn cluster_17_waits_know_share_groups() {
+    let queue = Queue::start(1, &[]).await;
+    let join = ShareGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "a".into(),
+        subscribed_topic_names: Some(vec!["t".into()]),
+        ..Default::default()
+    };
+    queue.call(OFFSETS, 1, join).await;
+    assert_eq!(queue.cluster.group("g").await.unwrap().state, "Stable");
+
+    let group = queue.cluster.wait_for_group("g").members(1).await.unwrap();
+    assert_eq!((group.offsets[0].committed, group.is_caught_up()), (Some(0), false));
+
+    let mut member = queue.member("a").await;
+    member.fetch().await;
+    assert_eq!(member.acknowledge(0, &[ACCEPT; 4]).await, OK);
+    let group = queue.cluster.wait_for_group("g").caught_up().await.unwrap();
+    assert_eq!(group.offsets[0].committed, Some(4));
+}
+
+#[tokio::test]
 async fn share_21_group_is_listed_and_deleted_with_its_state() {
     let queue = Queue::start(1, &[]).await;
     let listed = queue

@@ -303,7 +303,7 @@ public final class KafkaCluster implements AutoCloseable {
         .list("records", KafkaRecord::parse);
   }
 
-  /** Waits until a group has this number of members. */
+  /** Waits until a group has this number of members, and up to 3 s for their positions. */
   public Group waitForMembers(String group, int members) {
     return waitForMembers(group, members, null);
   }
