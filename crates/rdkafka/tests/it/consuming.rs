@@ -270,7 +270,8 @@ async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
     for partition in 0..4 {
         let received = Arc::clone(&received);
         let main = Arc::clone(&consumer);
-        let queue = consumer.split_partition_queue("t", partition).filter(|_| partition > 0);
+        let queue =
+            (partition > 0).then(|| consumer.split_partition_queue("t", partition).unwrap());
         readers.spawn(async move {
             for offset in 0..25_000 {
                 let message = match &queue {
