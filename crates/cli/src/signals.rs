@@ -16,7 +16,14 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// Counts how often the user has asked the command to stop. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Stop {
-    asked: watch::Receiver<u32>,
+    asked: watch::Receiver<StopRequests>,
+}
+
+#[derive(Debug, Default)]
+struct StopRequests {
+    signals: u32,
+    /// Whether the event of [`Stop::listen_with`] has happened.
+    has_event: bool,
 }
 
 impl Stop {
@@ -38,13 +45,13 @@ impl Stop {
     pub(crate) fn listen_with(
         event: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<Self> {
-        let (ask, asked) = watch::channel(0);
+        let (ask, asked) = watch::channel(StopRequests::default());
         let mut stop_signals = StopSignals::new()?;
 
         let ask_once = ask.clone();
         tokio::spawn(async move {
             event.await;
-            ask_once.send_modify(|times| *times = 1.max(*times));
+            ask_once.send_modify(|asked| asked.has_event = true);
         });
 
         tokio::spawn(async move {
@@ -58,7 +65,7 @@ impl Stop {
 
                 counted_at = Some(Instant::now());
                 signals += 1;
-                ask.send_replace(signals);
+                ask.send_modify(|asked| asked.signals = signals);
                 if signals > 2 {
                     process::exit(130);
                 }
@@ -66,6 +73,12 @@ impl Stop {
         });
 
         Ok(Self { asked })
+    }
+
+    /// Whether a real signal has arrived, and not only the event of
+    /// [`listen_with`](Self::listen_with).
+    pub(crate) fn has_signal(&self) -> bool {
+        self.asked.borrow().signals > 0
     }
 
     /// Waits for the first signal, which asks for a clean stop. Cancel-safe.
@@ -81,7 +94,8 @@ impl Stop {
     /// Waits until this number of signals has arrived in total. Cancel-safe.
     pub(crate) async fn signal_number(&self, times: u32) {
         let mut asked = self.asked.clone();
-        if asked.wait_for(|seen| *seen >= times).await.is_err() {
+        let has_arrived = |asked: &StopRequests| asked.signals.max(asked.has_event.into()) >= times;
+        if asked.wait_for(has_arrived).await.is_err() {
             pending::<()>().await;
         }
     }

@@ -16,7 +16,8 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::log_end::at_log_end;
-use super::{Printer, setting};
+use super::pieces::Membership;
+use super::{Printer, read_until_stopped, setting, stopped_outcome};
 use crate::args::{ConsumeArgs, Global};
 use crate::client::{self, Scope, topic_error};
 use crate::cluster::Cluster;
@@ -30,6 +31,8 @@ use crate::{Outcome, say, usage_error};
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the member checks whether a commit is due, and whether `-e` has reached the end.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a poll waits if its only purpose is to keep the membership.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_millis(1);
 /// How long `-e` waits after an empty assignment. Other members may need two heartbeats of 5 s to
 /// hand partitions over.
 const EMPTY_ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -67,21 +70,19 @@ pub(super) async fn consume(
     if args.exits_at_end() {
         tokio::select! {
             checked = check_topics(cluster, args) => checked?,
-            () = stop.first_signal() => return Ok(Outcome::Done),
+            () = stop.first_signal() => return Ok(stopped_outcome(args, stop)),
         }
     }
 
     let mut consumer = subscribe(cluster, group, args, member.clone())?;
-    let read = tokio::select! {
-        read = member.read(&mut consumer, printer, args.exits_at_end()) => read,
-        () = stop.first_signal() => Ok(()),
-    };
+    let reading = member.read(&mut consumer, printer, args.exits_at_end());
+    let read = read_until_stopped(reading, args, stop).await;
 
     // This revokes the partitions, and the listener commits.
     let closed = consumer.close(CLOSE_TIMEOUT).await;
-    read?;
+    let outcome = read?;
     closed.context("the last records may be redelivered to the group")?;
-    Ok(Outcome::Done)
+    Ok(outcome)
 }
 
 fn subscribe(
@@ -159,6 +160,9 @@ struct MemberProgress {
     /// The partitions whose start must still be committed. They have returned no records, so their
     /// position is that start.
     unread: BTreeSet<TopicPartition>,
+    /// The partition of the last poll. `None` once it was revoked or lost, even if it has been
+    /// assigned again: it then continues at the group's offset, and not after that poll.
+    polled: Option<TopicPartition>,
     /// The end of the last rebalance. `None` during a rebalance.
     assigned_at: Option<Instant>,
     /// Whether a callback of the rebalance listener is running. See [`Member::poll`].
@@ -174,13 +178,13 @@ impl Member {
         consumer: &mut GroupConsumer,
         mut printer: Printer<'_>,
         exits_at_end: bool,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Outcome> {
         let control = consumer.control();
         let mut checked_at = Instant::now();
         let mut committed_at = Instant::now();
 
         while !printer.is_done() {
-            let polled = self.poll(consumer).await;
+            let polled = self.poll(consumer, CHECK_INTERVAL).await;
 
             // If -o has failed, the partitions would start at auto.offset.reset instead, and a
             // commit would keep that start.
@@ -193,19 +197,21 @@ impl Member {
                 Some(Ok(Some(records))) => {
                     let partition =
                         TopicPartition::new(Arc::clone(&records.topic), records.partition);
-                    self.progress.lock().note_first_records(&partition, &records);
+                    self.progress.lock().note_poll(&partition, &records);
                     let limit = self.limit(consumer, &partition).await?;
                     if records.next_offset >= limit {
                         // An error means that the member has lost the partition.
                         let _ = control.pause(&partition);
                     }
 
-                    let on_written = |next_offset| {
-                        if self.commit_interval.is_some() {
-                            self.progress.lock().uncommitted.insert(partition.clone(), next_offset);
-                        }
+                    let mut membership = PrintingMember {
+                        member: self,
+                        consumer,
+                        committed_at: &mut committed_at,
+                        paused: BTreeSet::new(),
                     };
-                    printer.print(&records, limit, on_written).await?;
+                    printer.print(&records, limit, &mut membership).await?;
+                    membership.resume_partitions();
                 }
                 Some(Ok(None)) => break,
                 Some(Err(error)) => tolerate(error)?,
@@ -213,21 +219,16 @@ impl Member {
                 None => {}
             }
 
-            if self.commit_interval.is_some_and(|interval| committed_at.elapsed() >= interval) {
-                self.commit(&control).await.or_else(tolerate)?;
-                committed_at = Instant::now();
-            }
+            self.commit_if_due(&control, &mut committed_at).await?;
 
             if checked_at.elapsed() >= CHECK_INTERVAL {
                 if exits_at_end && self.progress.lock().is_at_end(&control) {
                     break;
                 }
                 checked_at = Instant::now();
-                // Lets the caller see Ctrl-C while records are always ready.
-                tokio::task::yield_now().await;
             }
         }
-        Ok(())
+        Ok(Outcome::Done)
     }
 
     /// Moves the ends of `-e` back in the partitions whose logs have become shorter.
@@ -256,19 +257,32 @@ impl Member {
         Ok(self.progress.lock().limits.get(partition).copied().unwrap_or(i64::MAX))
     }
 
-    /// Returns `None` after [`CHECK_INTERVAL`], but not while the listener runs: the caller must
-    /// not commit or exit in the middle of it.
+    /// Returns `None` after `wait`, but not while the listener runs: the caller must not commit or
+    /// exit in the middle of it.
     async fn poll(
         &self,
         consumer: &mut GroupConsumer,
+        wait: Duration,
     ) -> Option<milena::Result<Option<ConsumerRecords>>> {
         let mut poll = pin!(consumer.poll());
         loop {
-            let polled = timeout(CHECK_INTERVAL, &mut poll).await.ok();
+            let polled = timeout(wait, &mut poll).await.ok();
             if polled.is_some() || !self.progress.lock().is_in_listener {
                 return polled;
             }
         }
+    }
+
+    async fn commit_if_due(
+        &self,
+        control: &GroupControl,
+        committed_at: &mut Instant,
+    ) -> milena::Result<()> {
+        if self.commit_interval.is_some_and(|interval| committed_at.elapsed() >= interval) {
+            self.commit(control).await.or_else(tolerate)?;
+            *committed_at = Instant::now();
+        }
+        Ok(())
     }
 
     async fn commit(&self, control: &GroupControl) -> milena::Result<()> {
@@ -307,6 +321,7 @@ impl Member {
 
         let mut progress = self.progress.lock();
         progress.assigned_at = None;
+        progress.polled.take_if(|polled| partitions.contains(polled));
         for partition in partitions {
             progress.ends.remove(partition);
             progress.unread.remove(partition);
@@ -367,10 +382,84 @@ impl RebalanceListener for Member {
     }
 }
 
+/// A member while the records of its last poll are printed.
+struct PrintingMember<'a> {
+    member: &'a Member,
+    consumer: &'a mut GroupConsumer,
+    committed_at: &'a mut Instant,
+    /// The partitions that are paused only until these records are printed. It lacks those that
+    /// `--until` has paused for good.
+    paused: BTreeSet<TopicPartition>,
+}
+
+impl PrintingMember<'_> {
+    fn pause_partitions(&mut self) {
+        let control = self.consumer.control();
+        let already_paused = BTreeSet::from_iter(control.paused());
+        let owned: Vec<_> = self.member.progress.lock().ends.keys().cloned().collect();
+
+        for partition in owned {
+            // An error means that the member has lost the partition.
+            if !already_paused.contains(&partition) && control.pause(&partition).is_ok() {
+                self.paused.insert(partition);
+            }
+        }
+    }
+
+    fn resume_partitions(self) {
+        let control = self.consumer.control();
+        for partition in &self.paused {
+            // An error means that the member has lost the partition.
+            let _ = control.resume(partition);
+        }
+    }
+}
+
+impl Membership for PrintingMember<'_> {
+    type Position = i64;
+
+    fn note_written(&mut self, next_offset: i64) {
+        let mut progress = self.member.progress.lock();
+        if self.member.commit_interval.is_some()
+            && let Some(partition) = progress.polled.clone()
+        {
+            progress.uncommitted.insert(partition, next_offset);
+        }
+    }
+
+    async fn commit_if_due(&mut self) -> anyhow::Result<()> {
+        Ok(self.member.commit_if_due(&self.consumer.control(), self.committed_at).await?)
+    }
+
+    /// Polls with all partitions paused. That also runs the listener, so a rebalance need not wait
+    /// for the rest of the records.
+    async fn keep_alive(&mut self) -> anyhow::Result<bool> {
+        self.pause_partitions();
+
+        match self.member.poll(self.consumer, KEEP_ALIVE_TIMEOUT).await {
+            // A partition that this very poll has assigned is not paused yet. Its records must
+            // come again, or a later commit would pass them.
+            Some(Ok(Some(records))) => {
+                let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
+                if let Some(first) = records.iter().next() {
+                    // An error of the seek means that the member has lost the partition.
+                    let _ =
+                        self.consumer.control().seek(&partition, StartAt::Offset(first?.offset));
+                }
+            }
+            Some(Err(error)) => tolerate(error)?,
+            Some(Ok(None)) | None => {}
+        }
+
+        Ok(self.member.progress.lock().polled.is_some())
+    }
+}
+
 impl MemberProgress {
-    /// Makes the offset of a partition's first record the offset to commit, so that the start is
-    /// committed even if these records cannot be written out.
-    fn note_first_records(&mut self, partition: &TopicPartition, records: &ConsumerRecords) {
+    /// Notes the records of a poll. The offset of a partition's first record becomes the offset to
+    /// commit, so that the start is committed even if these records cannot be written out.
+    fn note_poll(&mut self, partition: &TopicPartition, records: &ConsumerRecords) {
+        self.polled = Some(partition.clone());
         if self.unread.remove(partition)
             && let Some(Ok(first)) = records.iter().next()
         {

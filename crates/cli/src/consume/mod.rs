@@ -2,11 +2,13 @@
 //!
 //! Start with `standalone.rs`, which reads without a group. Members of a group also commit, and
 //! members of a share group acknowledge. All write to standard output through `printer.rs`, which
-//! asks `decoder.rs` for records with a schema.
+//! asks `decoder.rs` for records with a schema. `pieces.rs` keeps them in their groups while the
+//! reader of that output is slow.
 
 mod decoder;
 mod log_end;
 mod member;
+mod pieces;
 mod printer;
 mod share_member;
 mod standalone;
@@ -16,6 +18,7 @@ use milena::consumer::StartAt;
 use milena::properties::{ClientKind, clients_of};
 
 use self::decoder::RecordDecoder;
+use self::pieces::OutputClosed;
 use self::printer::Printer;
 use crate::args::{ConsumeArgs, Global};
 use crate::cluster::Cluster;
@@ -46,9 +49,9 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         let printer = Printer::new(format, borrowed_decoder, args.count, stop.clone());
         match (&args.share_group, group) {
             (Some(group), _) => tokio::select! {
-                outcome = Box::pin(share_member::consume(cluster, group, args, printer, &stop)) => {
-                    outcome
-                }
+                outcome = Box::pin(
+                    share_member::consume(global, cluster, group, args, printer, &stop)
+                ) => outcome,
                 () = stop.second_signal() => Ok(Outcome::Interrupted),
             },
             (None, Some(group)) => tokio::select! {
@@ -58,11 +61,10 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
                 // After the first signal, the member commits and leaves its group.
                 () = stop.second_signal() => Ok(Outcome::Interrupted),
             },
-            (None, None) => tokio::select! {
-                outcome = Box::pin(standalone::consume(cluster, args, printer)) => outcome,
-                // A consumer that follows a topic usually ends with Ctrl-C.
-                () = stop.first_signal() => Ok(Outcome::Done),
-            },
+            (None, None) => {
+                let reading = Box::pin(standalone::consume(cluster, args, printer));
+                read_until_stopped(reading, args, &stop).await
+            }
         }
     })
     .await;
@@ -72,6 +74,29 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         Outcome::Done if has_failures => Ok(Outcome::Failed),
         outcome => Ok(outcome),
     }
+}
+
+/// Runs `reading` until it ends, a signal arrives, or the output is closed.
+async fn read_until_stopped(
+    reading: impl Future<Output = anyhow::Result<Outcome>>,
+    args: &ConsumeArgs,
+    stop: &Stop,
+) -> anyhow::Result<Outcome> {
+    tokio::select! {
+        read = reading => match read {
+            Err(error) if error.is::<OutputClosed>() => Ok(stopped_outcome(args, stop)),
+            read => read,
+        },
+        () = stop.first_signal() => Ok(stopped_outcome(args, stop)),
+    }
+}
+
+/// Returns the outcome after a signal or a closed output.
+///
+/// Ctrl-C is the usual end of a consumer that follows a topic, and a reader that closes the output
+/// has all that it wants. But `consume -e > backup && NEXT` must not go on with a part of a topic.
+fn stopped_outcome(args: &ConsumeArgs, stop: &Stop) -> Outcome {
+    if args.exits_at_end() && stop.has_signal() { Outcome::Interrupted } else { Outcome::Done }
 }
 
 /// Checks that the options fit the way of reading: in a share group, in `group`, or alone.

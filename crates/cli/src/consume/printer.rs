@@ -1,4 +1,4 @@
-//! Writes records to standard output.
+//! [`Printer`]: decodes and formats records for standard output.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -11,7 +11,8 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::decoder::RecordDecoder;
-use crate::output::{DecodedRecord, Format, Sink, write_json};
+use super::pieces::{Membership, PieceWriter};
+use crate::output::{DecodedRecord, Format, StdoutBuffer, write_json};
 use crate::signals::Stop;
 
 /// How long a write may block the command after a signal.
@@ -22,11 +23,11 @@ pub(super) struct Printer<'a> {
     format: Option<Format>,
     decoder: Option<&'a mut RecordDecoder>,
     decoded: DecodedRecord,
-    sink: Sink,
-    /// The number of records that may still be printed. 0 if the output was closed.
-    remaining: u64,
+    pieces: PieceWriter,
+    /// The limit of `-c`.
+    count: Option<u64>,
     /// Ends the process if the printer is still running some time after a signal. That happens when
-    /// a write blocks because the reader, such as `less`, is not reading.
+    /// the write of a large record blocks because the reader, such as `less`, is not reading.
     watchdog: JoinHandle<()>,
 }
 
@@ -49,85 +50,103 @@ impl<'a> Printer<'a> {
             format,
             decoder,
             decoded: DecodedRecord::default(),
-            sink: Sink::stdout(),
-            remaining: count.unwrap_or(u64::MAX),
+            pieces: PieceWriter::new(),
+            count,
             watchdog,
         }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.remaining == 0
+        self.count.is_some_and(|count| self.pieces.records() >= count)
     }
 
     pub(super) fn decoder(&self) -> Option<&RecordDecoder> {
         self.decoder.as_deref()
     }
 
-    /// Prints the records before the offset `end`. Calls `on_written` with each offset up to which
-    /// all records are written out.
+    /// Prints the records before the offset `end`.
     pub(super) async fn print(
         &mut self,
         records: &ConsumerRecords,
         end: i64,
-        mut on_written: impl FnMut(i64),
+        membership: &mut impl Membership<Position = i64>,
     ) -> anyhow::Result<()> {
+        self.pieces.begin_poll();
         let mut next_offset = records.next_offset;
-        let mut is_open = true;
+        let mut last_offset = None;
+
         for record in records {
+            // The records before a damaged one are still printed.
+            if let (Err(_), Some(offset)) = (&record, last_offset) {
+                self.pieces.flush(offset + 1, membership).await?;
+            }
+
             let record = record?;
-            if record.offset >= end || self.is_done() || !is_open {
+            if record.offset >= end || self.is_done() {
                 next_offset = record.offset;
                 break;
             }
-
-            if self.decoder.is_some() {
-                is_open = self.decode(&record, || on_written(record.offset)).await?;
+            if !self.add(&record, record.offset, membership).await? {
+                return Ok(());
             }
-            is_open = is_open && self.write(&record)?;
+            last_offset = Some(record.offset);
         }
 
-        if self.flush(is_open)? {
-            on_written(next_offset);
-        }
+        self.pieces.flush(next_offset, membership).await?;
         Ok(())
     }
 
-    /// Prints records of a share group. Accepts those that are certainly written out.
-    pub(super) async fn print_shared(&mut self, records: &[ShareRecord]) -> anyhow::Result<()> {
-        let wanted =
-            &records[..records.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX))];
-        let registry_timeout =
-            self.decoder().map(|decoder| decoder.registry_timeout).unwrap_or_default();
+    /// Prints records of a share group. Their positions are their indexes.
+    pub(super) async fn print_shared(
+        &mut self,
+        records: &[ShareRecord],
+        membership: &mut impl Membership<Position = usize>,
+    ) -> anyhow::Result<()> {
+        self.pieces.begin_poll();
+        membership.keep_locks(Duration::ZERO);
 
-        let mut accepted = 0;
-        let mut is_open = true;
-        for (index, record) in wanted.iter().enumerate() {
-            let before_wait = || {
-                wanted[accepted..index].iter().for_each(ShareRecord::accept);
-                accepted = index;
-                // Keep the remaining records locked, because an expired lock would cost each of
-                // them a delivery attempt.
-                records[index..].iter().for_each(|record| record.keep_locked(registry_timeout));
-            };
-            is_open = is_open && self.decode(record, before_wait).await? && self.write(record)?;
+        let mut next = 0;
+        while next < records.len() && !self.is_done() {
+            if !self.add(&records[next], next, membership).await? {
+                return Ok(());
+            }
+            next += 1;
         }
 
-        if self.flush(is_open)? {
-            wanted[accepted..].iter().for_each(ShareRecord::accept);
-        }
+        self.pieces.flush(next, membership).await?;
         Ok(())
     }
 
-    /// Decodes a record for [`write`](Self::write). Returns whether the output is still open.
-    ///
-    /// The command may end while it waits for the registry. So before a wait, this writes the
-    /// earlier records out and calls `before_wait`.
-    async fn decode(
+    /// Adds a record to the output. Returns false if the rest of the poll must not be printed.
+    async fn add<M: Membership>(
         &mut self,
         record: &ConsumerRecord,
-        before_wait: impl FnOnce(),
+        position: M::Position,
+        membership: &mut M,
+    ) -> anyhow::Result<bool> {
+        if !self.decode(record, position, membership).await? {
+            return Ok(false);
+        }
+
+        let format = |out: &mut StdoutBuffer| match &self.format {
+            Some(format) => format.write(out, record, &self.decoded),
+            None => write_json(out, record, &self.decoded),
+        };
+        self.pieces.add(format, position, membership).await
+    }
+
+    /// Decodes a record for [`add`](Self::add), and returns false like that method.
+    ///
+    /// The command may end while it waits for the registry. So before a wait, this writes the
+    /// earlier records out.
+    async fn decode<M: Membership>(
+        &mut self,
+        record: &ConsumerRecord,
+        position: M::Position,
+        membership: &mut M,
     ) -> anyhow::Result<bool> {
         let Some(decoder) = &mut self.decoder else { return Ok(true) };
+        let registry_timeout = decoder.registry_timeout;
 
         // Poll once, to find out whether decoding has to wait.
         let mut decode = pin!(decoder.decode(record, &mut self.decoded));
@@ -136,34 +155,18 @@ impl<'a> Printer<'a> {
             return Ok(true);
         }
 
-        if !self.sink.flush()? {
+        if !self.pieces.flush(position, membership).await? {
             return Ok(false);
         }
-        before_wait();
 
+        // An expired lock would cost each of the remaining records a delivery attempt.
+        membership.keep_locks(registry_timeout);
         match first_try {
             Poll::Ready(result) => result?,
             Poll::Pending => decode.await?,
         }
+        membership.keep_locks(Duration::ZERO);
         Ok(true)
-    }
-
-    /// Returns whether the output is still open.
-    fn write(&mut self, record: &ConsumerRecord) -> anyhow::Result<bool> {
-        self.remaining -= 1;
-        self.sink.print(|out| match &self.format {
-            Some(format) => format.write(out, record, &self.decoded),
-            None => write_json(out, record, &self.decoded),
-        })
-    }
-
-    /// Returns whether the output is still open. If it is closed, the printer is done.
-    fn flush(&mut self, was_open: bool) -> anyhow::Result<bool> {
-        let is_open = was_open && self.sink.flush()?;
-        if !is_open {
-            self.remaining = 0;
-        }
-        Ok(is_open)
     }
 }
 

@@ -7,13 +7,14 @@ use anyhow::Context as _;
 use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::consumer::StartAt;
 use milena::properties::ClientKind;
-use milena::{Admin, ShareConsumer};
+use milena::{Admin, ShareConsumer, ShareRecord};
 use tokio::time::timeout;
 
-use super::Printer;
 use super::member::{CLOSE_TIMEOUT, tolerate};
-use crate::args::ConsumeArgs;
+use super::pieces::Membership;
+use super::{Printer, read_until_stopped, setting, stopped_outcome};
 use crate::args::groups::TopicSelector;
+use crate::args::{ConsumeArgs, Global};
 use crate::client::{self, Scope};
 use crate::cluster::Cluster;
 use crate::offsets::{Offsets, log_ranges, select_partitions};
@@ -37,6 +38,7 @@ const POLL_RECORDS_MAX: u64 = 500;
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 pub(super) async fn consume(
+    global: &Global,
     cluster: &Cluster,
     group: &str,
     args: &ConsumeArgs,
@@ -48,7 +50,7 @@ pub(super) async fn consume(
     if let Some(decoder) = printer.decoder() {
         tokio::select! {
             ready = decoder.wait_for_registry(args.topics()) => ready?,
-            () = stop.first_signal() => return Ok(Outcome::Done),
+            () = stop.first_signal() => return Ok(stopped_outcome(args, stop)),
         }
     }
 
@@ -57,16 +59,16 @@ pub(super) async fn consume(
     let admin = client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?;
     cluster.announce();
 
-    let member = ShareMember { admin, group, args };
-    let read = tokio::select! {
-        read = member.read(&mut consumer, printer) => read,
-        () = stop.first_signal() => Ok(()),
-    };
+    let millis =
+        setting(global, args, "max.poll.interval.ms").and_then(|millis| millis.parse().ok());
+    let max_poll_interval = millis.map_or(POLL_INTERVAL_MAX, Duration::from_millis);
+    let member = ShareMember { admin, group, args, max_poll_interval };
+    let read = read_until_stopped(member.read(&mut consumer, printer), args, stop).await;
 
     let closed = consumer.close(CLOSE_TIMEOUT).await;
-    read?;
+    let outcome = read?;
     closed?;
-    Ok(Outcome::Done)
+    Ok(outcome)
 }
 
 fn subscribe(
@@ -75,12 +77,12 @@ fn subscribe(
     args: &ConsumeArgs,
     registry_timeout: Option<Duration>,
 ) -> anyhow::Result<ShareConsumer> {
-    // Fetch no more than requested, because a record that is locked but not printed loses one of
-    // its delivery attempts.
-    let mut defaults = Vec::new();
+    // A record that is locked but not printed loses one of its delivery attempts. So fetch no more
+    // than requested, and do not fetch ahead: the reader of the output can slow down at any time,
+    // and only the locks of polled records can be renewed.
+    let mut defaults = vec![("share.acquire.mode", "record_limit")];
     let limit = args.count.map(|count| count.clamp(1, POLL_RECORDS_MAX).to_string());
     if let Some(limit) = &limit {
-        defaults.push(("share.acquire.mode", "record_limit"));
         defaults.push(("max.poll.records", limit.as_str()));
     }
 
@@ -106,6 +108,8 @@ struct ShareMember<'a> {
     admin: Admin,
     group: &'a str,
     args: &'a ConsumeArgs,
+    /// How long the records stay locked for a reader that has stopped.
+    max_poll_interval: Duration,
 }
 
 impl ShareMember<'_> {
@@ -113,7 +117,7 @@ impl ShareMember<'_> {
         &self,
         consumer: &mut ShareConsumer,
         mut printer: Printer<'_>,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Outcome> {
         let ends = if self.args.exits_at_end() { Some(self.end_offsets().await?) } else { None };
         self.prepare_start().await?;
 
@@ -132,7 +136,14 @@ impl ShareMember<'_> {
 
             match timeout(CHECK_INTERVAL, consumer.poll()).await {
                 Ok(Ok(Some(records))) => {
-                    printer.print_shared(&records).await?;
+                    let mut membership = PrintingShareMember {
+                        consumer,
+                        records: &records,
+                        accepted: 0,
+                        committed_at: Instant::now(),
+                        max_poll_interval: self.max_poll_interval,
+                    };
+                    printer.print_shared(&records, &mut membership).await?;
                     printed_at = Instant::now();
                 }
                 Ok(Ok(None)) => break,
@@ -140,13 +151,13 @@ impl ShareMember<'_> {
                 Err(_) => {}
             }
         }
-        Ok(())
+        Ok(Outcome::Done)
     }
 
     /// Applies `-o` to the group. Explains why a new group, or a group that has already started,
     /// prints no old records.
     async fn prepare_start(&self) -> anyhow::Result<()> {
-        let Self { admin, group, args } = self;
+        let Self { admin, group, args, .. } = self;
         let describing = async {
             admin.describe_share_groups([group]).await.and_then(milena::admin::PerItem::one)
         };
@@ -222,5 +233,55 @@ impl ShareMember<'_> {
             ));
         }
         Ok(is_at_end)
+    }
+}
+
+/// A member of a share group while the records of its last poll are printed.
+struct PrintingShareMember<'a> {
+    consumer: &'a mut ShareConsumer,
+    records: &'a [ShareRecord],
+    /// The number of records that are written out.
+    accepted: usize,
+    committed_at: Instant,
+    max_poll_interval: Duration,
+}
+
+impl Membership for PrintingShareMember<'_> {
+    type Position = usize;
+
+    fn note_written(&mut self, next: usize) {
+        self.records[self.accepted..next].iter().for_each(ShareRecord::accept);
+        self.accepted = next;
+    }
+
+    async fn commit_if_due(&mut self) -> anyhow::Result<()> {
+        if self.committed_at.elapsed() >= CHECK_INTERVAL {
+            self.consumer.commit().await.or_else(tolerate)?;
+            self.committed_at = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Never drops a record, even if its lock is lost. It may then be printed twice, but if it were
+    /// dropped at each delivery, the group would give it up without anybody having printed it.
+    async fn keep_alive(&mut self) -> anyhow::Result<bool> {
+        self.keep_locks(Duration::ZERO);
+
+        // Any poll restarts max.poll.interval.ms. As long as a locked record lacks its
+        // acknowledgement, the poll fails at once, and so does not fetch further records.
+        let has_locked_record = self.records[self.accepted..].iter().any(|open| !open.is_lost());
+        if has_locked_record
+            && let Ok(Ok(Some(records))) = timeout(Duration::ZERO, self.consumer.poll()).await
+        {
+            // The last lock has ended just before the poll.
+            records.iter().for_each(ShareRecord::release);
+        }
+        Ok(true)
+    }
+
+    fn keep_locks(&mut self, extra: Duration) {
+        for record in &self.records[self.accepted..] {
+            record.keep_locked(self.max_poll_interval + extra);
+        }
     }
 }

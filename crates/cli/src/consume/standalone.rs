@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::Printer;
 use super::log_end::at_log_end;
+use super::pieces::NoMembership;
 use crate::args::ConsumeArgs;
 use crate::client::{self, topic_error};
 use crate::cluster::Cluster;
@@ -53,7 +54,7 @@ pub(super) async fn consume(
             Ok(Some(records)) => {
                 let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
                 let Some(&end) = ends.get(&partition) else { continue };
-                printer.print(&records, end, |_| ()).await?;
+                printer.print(&records, end, &mut NoMembership).await?;
                 if records.next_offset >= end {
                     ends.remove(&partition);
                     consumer.control().pause(&partition)?;

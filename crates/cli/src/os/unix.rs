@@ -6,7 +6,10 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
+use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -70,6 +73,17 @@ pub(crate) async fn stdout_closed() {
         return;
     }
     pending::<()>().await;
+}
+
+/// Blocks until standard output can take a small write, for at most `timeout`. Returns false if it
+/// has no room yet. A closed or broken output counts as having room, so that the write reports it.
+pub(crate) fn wait_for_room_in_stdout(timeout: Duration) -> bool {
+    let timeout = Timespec::try_from(timeout).ok();
+    let ready = poll(
+        &mut [PollFd::from_borrowed_fd(io::stdout().as_fd(), PollFlags::OUT)],
+        timeout.as_ref(),
+    );
+    !matches!(ready, Ok(0) | Err(Errno::INTR))
 }
 
 /// Creates a directory that only this user can access.

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::path::Path;
+use std::time::Duration;
 use std::{fs, io};
 
 use tokio::signal::windows::{CtrlBreak, CtrlC, CtrlClose, ctrl_break, ctrl_c, ctrl_close};
@@ -34,6 +35,11 @@ impl StopSignals {
 /// Never returns: only a write notices a closed pipe.
 pub(crate) async fn stdout_closed() {
     pending().await
+}
+
+/// Always true: only a write notices a full pipe, and it blocks.
+pub(crate) fn wait_for_room_in_stdout(_: Duration) -> bool {
+    true
 }
 
 /// The directory inherits the permissions of its parent.

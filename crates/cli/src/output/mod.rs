@@ -18,4 +18,4 @@ pub(crate) use json::write_record as write_json;
 pub(crate) use rows::{print_rows, successes};
 pub(crate) use sink::{Sink, print, print_lines};
 pub(crate) use table::{Align, count, node_list, partition_list, size, table};
-pub(crate) use terminal::{printable, printable_line, stderr, stdout};
+pub(crate) use terminal::{StdoutBuffer, printable, printable_line, stderr, stdout};

@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, Stdout, Write};
 
 use serde_json::Value;
 
-use super::terminal::{self, EscapingWriter};
+use super::terminal::{self, EscapingWriter, StdoutBuffer};
 use crate::Outcome;
 
 /// A buffered output.
@@ -38,6 +38,16 @@ impl<W: Write> Sink<W> {
     /// Like [`print`](Self::print).
     pub(crate) fn flush(&mut self) -> anyhow::Result<bool> {
         is_still_open(self.out.flush())
+    }
+}
+
+impl StdoutBuffer {
+    /// Moves the first `bytes` to standard output. Returns false like [`Sink::print`].
+    ///
+    /// # Errors
+    /// Like [`Sink::print`].
+    pub(crate) fn print(&mut self, bytes: usize) -> anyhow::Result<bool> {
+        is_still_open(self.write_to_stdout(bytes))
     }
 }
 

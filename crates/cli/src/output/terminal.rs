@@ -4,8 +4,8 @@
 //! overwrite earlier lines, set the title of the window, or write to the clipboard. So only this
 //! file opens standard output and standard error, and it escapes such characters:
 //!
-//! - [`stdout`] escapes them if it is a terminal. A pipe or a file gets each byte as it is, because
-//!   a program may read it.
+//! - [`stdout`] and [`StdoutBuffer`] escape them if the output is a terminal. A pipe or a file gets
+//!   each byte as it is, because a program may read it.
 //! - [`stderr`] always escapes them. It has only messages for people, and these often reach a
 //!   terminal later, as with `docker logs`. For the same reason, tables and reports pass their text
 //!   through [`printable`].
@@ -52,6 +52,30 @@ impl<W: Write> EscapingWriter<W> {
     /// command line.
     pub(crate) fn write_trusted(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.out.write_all(bytes)
+    }
+}
+
+/// Collects text for standard output, for a caller that decides when each part is written.
+pub(crate) type StdoutBuffer = EscapingWriter<Vec<u8>>;
+
+impl StdoutBuffer {
+    pub(crate) fn for_stdout() -> Self {
+        Self::new(Vec::new(), io::stdout().is_terminal())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.out.len()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.out.clear();
+    }
+
+    /// Moves the first `bytes` to standard output.
+    pub(super) fn write_to_stdout(&mut self, bytes: usize) -> io::Result<()> {
+        let mut stdout = io::stdout().lock();
+        stdout.write_all(self.out.drain(..bytes).as_slice())?;
+        stdout.flush()
     }
 }
 

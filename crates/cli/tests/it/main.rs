@@ -25,6 +25,7 @@ mod kafka_setup;
 mod kcat;
 mod manuals;
 mod mistakes;
+mod pipe;
 mod produce;
 mod read_committed;
 mod replay;
