@@ -3,7 +3,7 @@ use jiff::Timestamp;
 use milena::consumer::StartAt;
 
 use super::Properties;
-use super::groups::{datetime, duration};
+use super::groups::{datetime, duration, refuse_zone_name};
 use super::schemas::RecordSchemas;
 use crate::output::Format;
 
@@ -193,6 +193,7 @@ fn start(text: &str) -> Result<StartAt, String> {
                 Ok(StartAt::Timestamp((Timestamp::now().as_millisecond() - age).max(0)))
             }
             Some(("@", time)) => {
+                refuse_zone_name(time)?;
                 let millis = datetime(time).ok().filter(|millis| *millis >= 0);
                 number(time).ok().or(millis).map(StartAt::Timestamp).ok_or_else(expected)
             }

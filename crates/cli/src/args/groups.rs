@@ -185,9 +185,20 @@ impl FromStr for TopicSelector {
 
 /// Returns milliseconds since 1970.
 pub(super) fn datetime(text: &str) -> Result<i64, &'static str> {
+    refuse_zone_name(text)?;
     let time = text.parse().or_else(|_| TimeZone::UTC.to_timestamp(text.parse::<DateTime>()?));
     time.map(Timestamp::as_millisecond)
         .map_err(|_| "expected a time such as 2026-03-01T08:00:00.000")
+}
+
+/// Refuses a time such as `2026-03-01T08:00[Europe/Berlin]`. The command has no table of time
+/// zones, and the parser would ignore the name.
+pub(super) fn refuse_zone_name(time: &str) -> Result<(), &'static str> {
+    if time.contains('[') {
+        return Err("the name of a time zone is not supported: write only its UTC offset, as in \
+                    2026-03-01T08:00+01:00");
+    }
+    Ok(())
 }
 
 /// Returns milliseconds.

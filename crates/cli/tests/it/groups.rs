@@ -149,6 +149,21 @@ fn reset_moves_offsets_within_the_log() {
 }
 
 #[test]
+fn command_13_time_with_the_name_of_a_zone_is_refused() {
+    let sandbox = Sandbox::new();
+    for time in ["2027-01-03T01:59:36", "2027-01-03T01:59:36+00:00", "2027-01-03"] {
+        for option in [
+            "groups reset g --create -t t --to-datetime=",
+            "consume t -e -o @",
+            "consume t --until @",
+        ] {
+            let error = sandbox.run(&words(&format!("{option}{time}[Europe/Berlin]"))).error(2);
+            assert!(error.contains("write only its UTC offset"), "{error}");
+        }
+    }
+}
+
+#[test]
 fn reset_reports_that_it_has_changed_offsets() {
     let end = with_ten_records().run(&words("groups reset --create g -t t --to-latest --execute"));
     assert!(end.stderr.contains("the offsets were changed"), "{end:?}");
