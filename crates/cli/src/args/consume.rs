@@ -19,7 +19,7 @@ const EXAMPLES: &str = r"Examples:
   milena consume quakes -e --json | jq -r .key         with jq
   milena consume quakes --schema-registry http://localhost:8081     Avro, Protobuf and JSON Schema, printed as JSON
   milena consume orders -X isolation.level=read_committed     without the records of open and aborted transactions
-  milena consume old -e --json | milena produce new --json -p any     copies a topic, with keys, headers and timestamps
+  milena consume old -e --json -X isolation.level=read_committed | milena produce new --json     copies a topic to one with at least as many partitions
 
 Format tokens, the same as in kcat:
   %s %S      payload, its length (-1 for null)

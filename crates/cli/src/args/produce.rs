@@ -21,7 +21,7 @@ Examples:
   milena produce logs -z zstd -X linger.ms=50 /var/log/syslog
   milena produce load --rate 1000 events.txt                 1,000 records per second
   milena produce orders --transactional-id import orders.txt     all lines or none
-  milena consume old -e --json | milena produce new --json -p any     copies a topic, with keys, headers and timestamps
+  milena consume old -e --json -X isolation.level=read_committed | milena produce new --json     copies a topic to one with at least as many partitions
   echo 'us:' | milena produce quakes -K : -Z                 deletes the key `us` from a compacted topic";
 
 /// Produce lines as records

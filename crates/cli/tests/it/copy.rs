@@ -110,6 +110,19 @@ fn command_04_recipe_copies_only_committed_records_and_numbers_them_again() {
 }
 
 #[test]
+fn command_04_help_has_the_recipe_of_the_book() {
+    let script = Recipe::script();
+    let pipe = script.lines().last().unwrap();
+    let pipe = pipe.replace(r#" -b "$SOURCE""#, "").replace(r#" -b "$TARGET""#, "");
+    let pipe = pipe.replacen("orders", "old", 1).replacen("orders", "new", 1);
+
+    for command in ["consume", "produce"] {
+        let help = Sandbox::new().ok(&[command, "--help"]).replace("\\\n    ", "");
+        assert!(help.lines().any(|line| line.trim() == pipe), "{pipe}: {help}");
+    }
+}
+
+#[test]
 fn command_04_second_run_of_the_pipe_copies_the_records_again() {
     let recipe = Recipe::new();
     let script = Recipe::script();
