@@ -34,18 +34,23 @@ Format tokens, the same as in kcat:
 /// Consume records
 ///
 /// Prints the records of topics unchanged, in order within each partition. The command exits with
-/// code 0 when it reaches the limit of -c, -e or --until, on Ctrl-C, or when its output is closed.
-/// If the output stays blocked for 3 s after Ctrl-C, it exits with code 130, and uncommitted
-/// records are redelivered to the group.
+/// code 0 when it reaches the limit of -c, -e or --until, when its output is closed, or on Ctrl-C
+/// while it follows a topic. After Ctrl-C or SIGTERM before the end of -e or --until, it commits as
+/// usual and exits with code 130. If a large record is stuck in the output for 3 s after such a
+/// signal, it exits with code 130 without a commit.
 ///
 /// In a terminal, control characters and bytes that are not UTF-8 are shown as escapes. A pipe or a
 /// file gets each byte as it is.
 ///
-/// Without a group, every run starts at the position given by -o. In a group, the command shares
-/// the partitions with the other members and continues at the group's offsets. It commits only the
-/// records that it has printed, and nothing with enable.auto.commit=false. -v prints its
-/// assignments to standard error. In a group, use -c instead of a pipe to `head`, because records
-/// that `head` discards would be committed too.
+/// Without a group, every run starts at the position given by -o, and does not read partitions that
+/// are added while it runs. In a group, the command shares the partitions with the other members
+/// and continues at the group's offsets. It commits only the records that it has printed, and
+/// nothing with enable.auto.commit=false. -v prints its assignments to standard error.
+///
+/// In a group, a record counts as done once it is printed, even if the next command in the pipe
+/// never finishes it. So use -c instead of a pipe to `head`. A slow reader is no problem, but
+/// records can repeat if it takes nothing from the pipe for max.poll.interval.ms (5 minutes), or if
+/// the broker of a share group renews no locks.
 ///
 /// With a schema registry or a schema file, keys and values that have a schema are printed as JSON.
 /// A record that cannot be decoded is printed unchanged and reported, and the exit code is 1. While
@@ -88,8 +93,9 @@ pub(crate) struct ConsumeArgs {
     /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition
     /// (transaction markers count), or a time such as @-1h, @MILLISECONDS or @2026-03-01T08:00 (UTC
     /// unless you add a UTC offset). In a group, this applies only to partitions without a
-    /// committed offset, and an offset that is out of range falls back to the default [default:
-    /// beginning; in a group auto.offset.reset, if it is set]
+    /// committed offset, and an offset that is out of range falls back to the default. However,
+    /// beginning and end also apply if the committed offset is out of range, so -o end then skips
+    /// the remaining records [default: beginning; in a group auto.offset.reset, if it is set]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     #[arg(default_value_if("from_beginning", "true", "beginning"))]
     pub(crate) offset: Option<StartAt>,
@@ -113,7 +119,8 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long, alias = "max-messages", value_name = "N")]
     pub(crate) count: Option<u64>,
     /// Exit after the last record that existed when the command started. In a group, exit at the
-    /// end of the assigned partitions
+    /// end of the assigned partitions. Several members can all exit while a partition is moving
+    /// between them, and leave its records for the next run
     #[arg(short, long)]
     exit_at_end: bool,
     /// How to print a record [default: the value and a newline]
