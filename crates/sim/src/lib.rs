@@ -23,7 +23,7 @@
 //!    into the [`statistics`] of many seeds.
 //! 6. [`trace`] is a readable log of the run.
 //!
-//! Not simulated: TLS, logins, ACLs, and the code for real sockets.
+//! Not simulated: TLS, logins, and the code for real sockets. Only one world has ACLs.
 
 pub mod branches;
 pub mod checkers;

@@ -157,6 +157,10 @@ impl Plan {
             WorldKind::LostEndTxn | WorldKind::FirstErrors => secs(12),
             _ => plan.faults_for,
         };
+        if plan.choices.world() == WorldKind::ChangedCluster {
+            // Two calls overlap only if their requests take some time.
+            plan.latency = plan.choices.rng("latency").pick(&[(ms(1), ms(4)), (ms(5), ms(20))]);
+        }
         if plan.faults.contains(&FaultKind::AllReplaced) {
             plan.spare_ids = SPARE_IDS;
         }
@@ -263,6 +267,12 @@ impl Plan {
             expected.push(ErrorCode::GROUP_MAX_SIZE_REACHED);
         }
         expected
+    }
+
+    /// Whether the brokers offer their clients only the request versions of Kafka 3.9.
+    #[must_use]
+    pub fn has_kafka_3_9(&self) -> bool {
+        self.choices.world() == WorldKind::ChangedCluster && self.choices.has("kafka-3.9", 40)
     }
 
     /// Whether machines lose power. Without fsync, that loses records.

@@ -24,7 +24,7 @@ use crate::operator::topics;
 use crate::plan::{Plan, TOPIC, Workload};
 use crate::producers::{machine as producer_machine, short_lived_topics};
 use crate::recovery::{has_leaders, unrecovered_topic};
-use crate::scripts::{self, new_clients, recreated_topic, unclean_election};
+use crate::scripts::{self, changed_cluster, new_clients, recreated_topic, unclean_election};
 use crate::sim::{BrokerEnvironment, Host, Phase, Sim};
 use crate::trace::{Trace, TraceMode};
 use crate::worlds::WorldKind;
@@ -194,6 +194,10 @@ impl Run {
             }
             WorldKind::RecreatedTopic => {
                 scripts::run(&sim, recreated_topic::play(&sim)).await;
+                checkers::check_after_damage
+            }
+            WorldKind::ChangedCluster => {
+                scripts::run(&sim, changed_cluster::play(&sim)).await;
                 checkers::check_after_damage
             }
             _ if sim.plan.choices.destroys_data() => {

@@ -41,6 +41,9 @@ pub enum WorldKind {
     UncleanElection,
     /// A script deletes a topic once, and creates it again.
     RecreatedTopic,
+    /// A script changes the topics and ACLs of a healthy cluster, and compares the answers of
+    /// public calls with a model.
+    ChangedCluster,
 }
 
 /// A world with few choices, so that nothing hides the situation that it aims at.
@@ -198,6 +201,12 @@ const SMALL_WORLDS: &[SmallWorld] = &[
         percent: 4,
         fixed_choices: &["faults", "wire/stale-metadata"],
         drawn_prefixes: &[CLUSTER, &["script/"]],
+    },
+    SmallWorld {
+        kind: WorldKind::ChangedCluster,
+        percent: 3,
+        fixed_choices: &[],
+        drawn_prefixes: &[&["kafka-3.9", "disk-delay"]],
     },
 ];
 

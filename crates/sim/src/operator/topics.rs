@@ -9,7 +9,10 @@ use milena_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use milena_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
-use milena_protocol::messages::{CreatePartitionsRequest, DeleteRecordsRequest};
+use milena_protocol::messages::{
+    CreatePartitionsRequest, DeleteRecordsRequest, MetadataRequest, MetadataRequestTopic,
+    MetadataResponseTopic,
+};
 use tokio::time::{Instant, sleep};
 
 use super::{CALL_INTERVAL, CALL_TIMEOUT, ask, controller, live_brokers, send};
@@ -69,6 +72,17 @@ pub(crate) async fn delete(sim: &Sim, name: &str, until: Instant) -> bool {
     note!(sim.trace, "the topic {id} is deleted");
     sim.visit("cluster: the topic was deleted");
     true
+}
+
+/// Returns a topic as one broker reports it. `None` if the broker does not respond.
+pub(crate) async fn describe(sim: &Sim, broker: i32, name: &str) -> Option<MetadataResponseTopic> {
+    let topic = MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
+    let request = MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    };
+    send(sim, broker, 12, &request).await?.topics.pop()
 }
 
 /// Deletes the topic and creates it again. Gives up at `until`.

@@ -1,10 +1,11 @@
 //! Scripts: fixed sequences of steps with their own topics and programs, for the situations in
-//! which Kafka loses data.
+//! which Kafka loses data, and for changes that an operator makes on purpose.
 //!
 //! The checkers would need a model of the damage to judge a random history with such a loss. A
 //! script has done the damage itself, so it knows exactly which records each program must get, and
 //! allows nothing else. The seed still varies the clients, the sizes and the timing.
 
+pub(crate) mod changed_cluster;
 pub(crate) mod new_clients;
 mod programs;
 pub(crate) mod recreated_topic;

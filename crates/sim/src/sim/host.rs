@@ -27,6 +27,7 @@ use crate::note;
 use crate::plan::{Plan, rack_of};
 use crate::sim::Sim;
 use crate::tap;
+use crate::worlds::WorldKind;
 
 /// The listener for clients.
 const CLIENTS: &str = "PLAINTEXT";
@@ -131,6 +132,10 @@ impl Host {
         }
         if let Some(coordinator) = &plan.consumers.coordinator {
             coordinator.configure(&mut config);
+        }
+        if plan.choices.world() == WorldKind::ChangedCluster {
+            config.authorizer.enabled = true;
+            config.authorizer.allow_everyone_if_no_acl_found = true;
         }
         plan.cluster.configure(&mut config);
         config.num_partitions = config.num_partitions.min(plan.partitions_max);

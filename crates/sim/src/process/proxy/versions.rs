@@ -36,6 +36,20 @@ const OLDEST: [(ApiKey, i16); 20] = [
     (ApiKey::ShareAcknowledge, 1),
 ];
 
+/// The newest versions in Kafka 3.9, for the APIs that have gained one since. Its Produce, its
+/// commits and its lookups of commits name a topic without its id.
+const KAFKA_3_9: [(ApiKey, i16); 9] = [
+    (ApiKey::Produce, 11),
+    (ApiKey::Fetch, 17),
+    (ApiKey::ListOffsets, 9),
+    (ApiKey::Metadata, 12),
+    (ApiKey::OffsetCommit, 9),
+    (ApiKey::OffsetFetch, 9),
+    (ApiKey::InitProducerId, 5),
+    (ApiKey::EndTxn, 4),
+    (ApiKey::TxnOffsetCommit, 4),
+];
+
 /// The highest versions that old brokers offer.
 pub(super) struct OlderVersions {
     /// For each API: the oldest version, and a random number that selects one from there to the
@@ -47,6 +61,11 @@ pub(super) struct OlderVersions {
 
 impl OlderVersions {
     pub(super) fn draw(plan: &Plan) -> Self {
+        if plan.has_kafka_3_9() {
+            let limits = KAFKA_3_9.into_iter().map(|(api, newest)| (api, (newest, 0)));
+            return Self { limits: limits.collect(), is_mixed: false };
+        }
+
         let choices = &plan.choices;
         let is_on = plan.has_faults && choices.has("versions", 12);
         let limits = OLDEST
