@@ -20,10 +20,8 @@ impl ReadinessProbe {
         let deadline = Instant::now() + timeout;
 
         // A metadata request shows even an idle producer whether the cluster answers.
-        let metadata = self.producer.metadata();
-        let version = metadata.view().version;
-        metadata.refresh();
-        timeout_at(deadline, metadata.changed(version)).await.map_err(|_| "no broker answers")?;
+        let refreshed = timeout_at(deadline, self.producer.metadata().refresh()).await;
+        refreshed.map_err(|_| "no broker answers")??;
 
         let partitions = timeout_at(deadline, self.producer.partitions_for(&self.topic)).await;
         partitions.map_err(|_| "the topic is not available")??;

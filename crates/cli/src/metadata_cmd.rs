@@ -47,7 +47,7 @@ async fn show(
     metadata_timeout: Duration,
 ) -> anyhow::Result<()> {
     let metadata = admin.metadata();
-    metadata.refresh();
+    drop(metadata.refresh());
     if args.watch {
         return watch(&metadata, args).await;
     }

@@ -8,9 +8,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
+use milena_core::client::ClientHandle;
 pub use milena_core::cluster::{Cluster, IntoTopicName, Node, NodeId, PartitionInfo, TopicInfo};
 pub use milena_core::metadata::MetadataView;
-use milena_core::metadata::{AuthenticationWatch, MetadataError, MetadataHandle};
+use milena_core::metadata::{
+    AuthenticationWatch, MetadataError, MetadataHandle, MetadataWait, RequestMark,
+};
 #[doc(hidden)]
 pub use milena_core::metadata::{RefreshReason, RefreshReport};
 pub use milena_protocol::Uuid;
@@ -48,13 +51,45 @@ impl MetadataWatch {
         self.clock.now() - view.updated_at
     }
 
-    /// Requests a refresh. To wait for it, call [`changed`](Self::changed) with the current
-    /// version.
-    pub fn refresh(&self) {
-        if self.clock.process.is_forked() {
-            return;
+    /// Requests the metadata of all topics that the client uses, and returns a future of the view
+    /// that has it. Await the future, or drop it: the request is sent in either case.
+    ///
+    /// That view contains every change that all brokers reported before this call. It can take a
+    /// few seconds, because refreshes are up to retry.backoff.max.ms apart, and because the client
+    /// needs several responses to believe that a topic was recreated. While no broker answers, the
+    /// future waits without a limit.
+    ///
+    /// # Errors
+    /// The client is closed, no broker accepts its login, or it cannot work with these brokers.
+    pub fn refresh(&self) -> impl Future<Output = Result<Arc<MetadataView>>> + Send + use<> {
+        let requested = self.clock.process.check();
+        let mark = requested.map(|()| self.handle.request_update(RefreshReason::Requested));
+
+        let watch = self.clone();
+        async move {
+            let mark = mark?;
+            watch.clock.process.check()?;
+            unless_login_fails(&watch.handle, watch.refreshed_since(mark)).await?
         }
-        self.handle.request_update(RefreshReason::Requested);
+    }
+
+    async fn refreshed_since(&self, mark: RequestMark) -> Result<Arc<MetadataView>> {
+        loop {
+            // Listen before reading the view, or a change between the two would be missed.
+            let changed = self.handle.listen();
+            let view = self.handle.view_full();
+            if view.is_refreshed_since(mark) {
+                return Ok(view);
+            }
+            if let Some(error) = fatal_error(&view) {
+                return Err(error);
+            }
+            if view.closed {
+                return Err(Error::of_metadata(&MetadataError::Closed, &view));
+            }
+
+            changed.await;
+        }
     }
 
     /// The refreshes since the last call, oldest first. At most 64 are stored.
@@ -86,13 +121,13 @@ impl MetadataWatch {
     /// # Errors
     /// Each address that the client knows has failed once.
     pub(crate) async fn first_contact(&self) -> Result<()> {
-        self.refresh();
+        drop(self.refresh());
         loop {
             // Listen before reading the view, or a change between the two would be missed.
             let changed = self.handle.listen();
             let view = self.view();
-            if let Some(reason) = &view.fatal {
-                return Err(Error::of_metadata(&MetadataError::Fatal(Arc::clone(reason)), &view));
+            if let Some(error) = fatal_error(&view) {
+                return Err(error);
             }
             if !view.cluster.is_bootstrap() {
                 return Ok(());
@@ -114,6 +149,9 @@ impl MetadataWatch {
 
     /// Waits for a view that is newer than `version`. Returns immediately if there is one.
     ///
+    /// That view may be about another topic, or from a request that was sent earlier. To see the
+    /// cluster as it is now, await a [`refresh`](Self::refresh).
+    ///
     /// Dropping the future has no effect.
     pub async fn changed(&self, version: u64) -> Arc<MetadataView> {
         if self.clock.process.is_forked() {
@@ -128,6 +166,29 @@ impl MetadataWatch {
             }
             changed.await;
         }
+    }
+}
+
+/// Returns the error that keeps the client from getting any metadata, if there is one.
+pub(crate) fn fatal_error(view: &MetadataView) -> Option<Error> {
+    let reason = Arc::clone(view.fatal.as_ref()?);
+    Some(Error::of_metadata(&MetadataError::Fatal(reason), view))
+}
+
+/// Waits for a topic until the deadline of `wait`.
+pub(crate) async fn wait_for_topic(
+    client: &ClientHandle,
+    clock: &Clock,
+    mut wait: MetadataWait,
+) -> Result<Arc<TopicInfo>> {
+    let metadata = client.metadata();
+    loop {
+        let changed = metadata.listen();
+        if let Poll::Ready(outcome) = wait.poll_topic(metadata, clock.now()) {
+            return outcome.map_err(|error| Error::of_metadata(&error, &metadata.view()));
+        }
+        // After the deadline, the next poll returns the cause.
+        let _ = client.until(wait.deadline(), changed).await;
     }
 }
 

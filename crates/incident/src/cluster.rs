@@ -194,7 +194,7 @@ impl Remote {
         args: &IncidentArgs,
     ) -> anyhow::Result<Box<Self>> {
         let metadata = admin.metadata();
-        metadata.refresh();
+        drop(metadata.refresh());
         let view = timeout(ADMIN_TIMEOUT, metadata.changed(0)).await;
         let view = view.map_err(|_| {
             anyhow!("no broker of {bootstrap} has returned metadata within {ADMIN_TIMEOUT:?}")

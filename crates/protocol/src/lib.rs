@@ -60,4 +60,4 @@ pub use host_port::HostPort;
 pub use message::{Message, RecordKey, Request, VersionRange};
 pub use response::Response;
 pub use uuid::Uuid;
-pub use wire::{Decoder, Encoder};
+pub use wire::{Decoder, Encoder, MAX_STRING};

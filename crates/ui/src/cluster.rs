@@ -58,15 +58,18 @@ pub(crate) async fn poll_metadata(app: Arc<App>) {
 
 /// Returns new metadata, or the failure of each address. Each text names its address.
 async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, String>> {
-    let version = watch.view().version;
     let started_at = Instant::now();
-    watch.refresh();
+    let mut refreshed = std::pin::pin!(async {
+        match watch.refresh().await {
+            Ok(view) => view,
+            // The loop below finds the cause in the view, for each address.
+            Err(_) => std::future::pending().await,
+        }
+    });
 
     loop {
         tokio::select! {
-            view = watch.changed(version), if !watch.view().closed => {
-                return Ok(Arc::clone(&view.cluster));
-            }
+            view = &mut refreshed => return Ok(Arc::clone(&view.cluster)),
             () = sleep(RECONNECT_TIME) => {}
         }
 

@@ -42,7 +42,7 @@ async fn print_from_metadata(
     Cluster::with(global, async |cluster| {
         let admin = client::admin(cluster, &[], Scope::Shown)?;
         let metadata = admin.metadata();
-        metadata.refresh();
+        drop(metadata.refresh());
 
         let view = tokio::select! {
             error = metadata.authentication_failed() => Err(error.into()),
@@ -68,7 +68,7 @@ pub(super) async fn wait_until_ready(
     Cluster::with(global, async |cluster| {
         let admin = client::admin(cluster, &[], Scope::Watched)?;
         let metadata = admin.metadata();
-        metadata.refresh();
+        drop(metadata.refresh());
 
         let timeout = Duration::from_secs(timeout_seconds.into());
         let waited = tokio::time::timeout(timeout, wait_for_brokers(&metadata, expected)).await;

@@ -22,7 +22,7 @@ use crate::clock::Clock;
 use crate::dependency::WaitMark;
 use crate::driver::DriverHandle;
 use crate::error::{Error, ErrorKind, Result};
-use crate::metadata::MetadataWatch;
+use crate::metadata::{self, MetadataWatch};
 use crate::meters::Meter;
 use crate::process::fork_error;
 
@@ -301,13 +301,15 @@ impl Producer {
     /// Returns the partitions of a topic, sorted by id. If auto.create.topics.enable is set on the
     /// brokers, this can create the topic, like `send`. Dropping the future has no effect.
     ///
+    /// For a topic that the producer already knows, the answer can be metadata.max.age.ms old. To
+    /// see new partitions at once, first await [`MetadataWatch::refresh`].
+    ///
     /// # Errors
     /// The topic does not exist, or its metadata was not available within max.block.ms.
     pub async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
         self.clock.process.check()?;
-        self.wait_on_metadata(&Record::to(topic), self.clock.now() + self.max_block).await?;
-        let view = self.shared.metadata().view();
-        Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()))
+        let deadline = self.clock.now() + self.max_block;
+        Ok(self.wait_on_metadata(&Record::to(topic), deadline).await?.partitions.clone())
     }
 
     /// Waits until all records that are queued now are acknowledged or have failed. Sends batches
@@ -335,7 +337,8 @@ impl Producer {
         if self.clock.process.is_forked() {
             return Some(fork_error());
         }
-        self.shared.accumulator().fatal_error().map(Error::from)
+        let of_records = self.shared.accumulator().fatal_error().map(Error::from);
+        of_records.or_else(|| metadata::fatal_error(&self.shared.metadata().view()))
     }
 
     /// Closes the producer: refuses new records, sends the queued ones for at most `timeout`, and
@@ -523,20 +526,15 @@ impl Producer {
         }
     }
 
-    async fn wait_on_metadata(&self, record: &Record<'_>, deadline: Instant) -> Result<()> {
+    async fn wait_on_metadata(
+        &self,
+        record: &Record<'_>,
+        deadline: Instant,
+    ) -> Result<Arc<TopicInfo>> {
         let _timer = self.meter().time(SensorId::MetadataWaitTime);
         let _mark = WaitMark::for_producer();
-        let handle = self.shared.metadata();
-        let mut wait = MetadataWait::new(record.topic, record.partition, deadline);
-
-        loop {
-            let changed = handle.listen();
-            if let Poll::Ready(outcome) = wait.poll(handle, self.clock.now()) {
-                return outcome.map_err(|error| Error::of_metadata(&error, &handle.view()));
-            }
-            // After the deadline, the next attempt returns the cause.
-            let _ = self.shared.client().until(deadline, changed).await;
-        }
+        let wait = MetadataWait::new(record.topic, record.partition, deadline);
+        metadata::wait_for_topic(self.shared.client(), &self.clock, wait).await
     }
 
     fn buffer_full(&self, wait: &MemoryWait) -> AppendError {

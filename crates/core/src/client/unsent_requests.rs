@@ -547,7 +547,7 @@ fn refresh_for(target: &Target, reason: RefreshReason, metadata: &mut Metadata, 
         Target::Leader { topic, .. } if reason == RefreshReason::Missing => {
             metadata.add_topic(topic, now);
         }
-        _ => drop(metadata.request_update(reason)),
+        _ => metadata.request_update(reason),
     }
 }
 

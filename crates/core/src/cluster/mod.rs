@@ -15,7 +15,7 @@ use milena_protocol::{HostPort, Uuid};
 
 pub(crate) use topic::touch;
 pub use topic::{IntoTopicName, PartitionInfo, TopicInfo, TopicPartition};
-use topic_map::TopicMap;
+pub(crate) use topic_map::TopicMap;
 
 use crate::sync::OnceLock;
 use crate::work;

@@ -19,7 +19,7 @@ type Shard<V> = HashTable<(Arc<str>, V)>;
 ///
 /// The iteration order depends on hashes.
 #[derive(Clone, Debug)]
-pub(super) struct TopicMap<V> {
+pub(crate) struct TopicMap<V> {
     shards: Arc<[Arc<Shard<V>>; SHARDS]>,
     len: usize,
 }
@@ -37,7 +37,7 @@ fn shard_of(hash: u64) -> usize {
 
 impl<V: Clone> TopicMap<V> {
     #[inline]
-    pub(super) fn get(&self, topic: &str) -> Option<&V> {
+    pub(crate) fn get(&self, topic: &str) -> Option<&V> {
         let hash = hash_of(topic);
         let found = self.shards[shard_of(hash)].find(hash, |(name, _)| **name == *topic);
         found.map(|(_, value)| value)
@@ -45,7 +45,7 @@ impl<V: Clone> TopicMap<V> {
 
     /// The value of a topic, for changing it. If another copy shares the shard, the shard is copied
     /// first.
-    pub(super) fn get_mut(&mut self, topic: &str) -> Option<&mut V> {
+    pub(crate) fn get_mut(&mut self, topic: &str) -> Option<&mut V> {
         // Check first, to avoid copying the shard unnecessarily.
         self.get(topic)?;
 
@@ -55,7 +55,7 @@ impl<V: Clone> TopicMap<V> {
     }
 
     /// Adds a topic, or replaces its value.
-    pub(super) fn insert(&mut self, topic: Arc<str>, value: V) {
+    pub(crate) fn insert(&mut self, topic: Arc<str>, value: V) {
         if let Some(known) = self.get_mut(&topic) {
             *known = value;
             return;
@@ -66,7 +66,7 @@ impl<V: Clone> TopicMap<V> {
         self.len += 1;
     }
 
-    pub(super) fn remove(&mut self, topic: &str) {
+    pub(crate) fn remove(&mut self, topic: &str) {
         if self.get(topic).is_none() {
             return;
         }
@@ -78,11 +78,15 @@ impl<V: Clone> TopicMap<V> {
         }
     }
 
-    pub(super) fn values(&self) -> impl Iterator<Item = &V> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.shards.iter().flat_map(|shard| shard.iter()).map(|(name, _)| name)
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
         self.shards.iter().flat_map(|shard| shard.iter()).map(|(_, value)| value)
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 

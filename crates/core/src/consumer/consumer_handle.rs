@@ -85,6 +85,11 @@ impl ConsumerHandle {
         self.calls.submit(|slot| Some(OffsetsCall { starts, falls_back_to_end, deadline, slot }))
     }
 
+    /// Whether a partition of this topic is assigned.
+    pub fn has_partition_of(&self, topic: &str) -> bool {
+        self.buffer.has_partition_of(topic)
+    }
+
     /// Replaces the assigned partitions. A partition that stays with the same start keeps its
     /// position, pause and records.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>) {

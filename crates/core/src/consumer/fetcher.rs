@@ -14,7 +14,7 @@ use super::consumer_handle::CLOSE_TIMEOUT;
 use super::fetch_metrics::FetchTotals;
 use super::fetch_session_handler::{FetchSessionHandler, PartitionFetch};
 use super::fetched_batches::SharedResponse;
-use super::missing_topics::{MissingTopics, refused_topics};
+use super::missing_topics::MissingTopics;
 use super::offset_query::is_retriable_failure;
 use super::{
     ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, ResetReason, errors,
@@ -128,7 +128,6 @@ impl Fetcher {
     /// it from any other session.
     fn place(&mut self, partition: TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         if turn.state.subscription.get(&partition).is_some() {
-            self.missing_topics.check(&partition.topic, &turn.client.metadata);
             self.leave_deleted_log(&partition, turn);
         } else {
             turn.client.network.metrics().lock().remove_partition(&partition);
@@ -221,18 +220,30 @@ impl Fetcher {
         Instant::FAR_FUTURE
     }
 
-    /// Reports the topics that brokers refuse to describe. Their partitions have no leader, so they
-    /// get no error from a fetch.
-    fn report_topic_errors(&mut self, turn: &Turn<'_, ConsumerState>) {
+    /// Reports the topics that brokers refuse to describe, and those that have been missing for too
+    /// long. Their partitions have no leader, so they get no error from a fetch.
+    fn report_topic_errors(&mut self, turn: &mut Turn<'_, ConsumerState>) {
         let metadata = &turn.client.metadata;
+        let state = &mut *turn.state;
         let version = metadata.version();
         if std::mem::replace(&mut self.metadata_version, version) == version {
             return;
         }
 
-        for (topic, code) in refused_topics(metadata) {
-            for partition in turn.state.subscription.partitions_of(topic) {
-                turn.state.report(&partition, errors::partition_refused(&partition, code));
+        for (topic, code) in metadata.refused_topics() {
+            for (partition, _) in state.subscription.answered_partitions_of(topic, metadata) {
+                state.report(&partition, errors::partition_refused(&partition, code));
+            }
+        }
+
+        for topic in metadata.missing_topics() {
+            for (_, started_at) in state.subscription.answered_partitions_of(topic, metadata) {
+                self.missing_topics.check(topic, metadata, started_at);
+            }
+        }
+        for topic in self.missing_topics.take_expired(self.config.missing_topic_timeout, metadata) {
+            for (partition, _) in state.subscription.answered_partitions_of(&topic, metadata) {
+                state.fail(&partition, errors::topic_deleted(&partition));
             }
         }
     }
@@ -701,13 +712,6 @@ impl RequestManager<ConsumerState> for Fetcher {
         }
 
         self.report_topic_errors(turn);
-        let timeout = self.config.missing_topic_timeout;
-        for topic in self.missing_topics.take_expired(timeout, &turn.client.metadata) {
-            for partition in turn.state.subscription.partitions_of(&topic) {
-                turn.state.fail(&partition, errors::topic_deleted(&partition));
-            }
-        }
-
         for partition in turn.state.subscription.take_changed(turn.now) {
             self.place(partition, turn);
         }

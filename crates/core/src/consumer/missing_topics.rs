@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::ErrorCode;
-
 use super::errors;
 use crate::error::Error;
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, RequestMark};
 use crate::time::Instant;
 
 /// Assigned topics that do not exist according to a broker: they were deleted, or not created yet.
@@ -22,9 +20,10 @@ pub(super) struct MissingTopics {
 }
 
 impl MissingTopics {
-    /// Checks whether an assigned topic exists. Logs one warning until it exists again.
-    pub(super) fn check(&mut self, topic: &Arc<str>, metadata: &Metadata) {
-        if let Some(answered_at) = metadata.missing_topic_answered_at(topic)
+    /// Checks whether an assigned topic exists. Logs one warning until it exists again. `mark` is
+    /// from the time of the assignment or subscription.
+    pub(super) fn check(&mut self, topic: &Arc<str>, metadata: &Metadata, mark: RequestMark) {
+        if let Some(answered_at) = metadata.missing_topic_answered_at(topic, mark)
             && !self.since.contains_key(topic)
         {
             tracing::warn!(
@@ -49,7 +48,8 @@ impl MissingTopics {
     ) -> Vec<Arc<str>> {
         let mut expired = Vec::new();
         self.since.retain(|topic, since| {
-            let Some(answered_at) = metadata.missing_topic_answered_at(topic) else { return false };
+            let answered_at = metadata.missing_topic_answered_at(topic, RequestMark::default());
+            let Some(answered_at) = answered_at else { return false };
             let is_expired = answered_at > *since
                 && timeout.is_some_and(|timeout| answered_at >= *since + timeout);
             if is_expired {
@@ -59,14 +59,6 @@ impl MissingTopics {
         });
         expired
     }
-}
-
-/// Returns the topics that brokers refuse to describe, with the reason.
-pub(super) fn refused_topics(metadata: &Metadata) -> impl Iterator<Item = (&Arc<str>, ErrorCode)> {
-    let cluster = metadata.cluster();
-    let denied =
-        cluster.unauthorized_topics().map(|topic| (topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED));
-    denied.chain(cluster.invalid_topics().map(|topic| (topic, ErrorCode::INVALID_TOPIC_EXCEPTION)))
 }
 
 /// Notices brokers whose metadata has no topic ids, for the groups whose coordinators assign

@@ -43,7 +43,7 @@ pub use start_at::{EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, StartAt};
 use crate::client::{CallQueue, ClientEngine};
 use crate::cluster::TopicPartition;
 use crate::error::Error;
-use crate::metadata::MetadataTopics;
+use crate::metadata::{MetadataTopics, RequestMark};
 use crate::metrics::MetricsRole;
 use crate::time::{Instant, WallClock};
 use fetch_buffer::FetchBuffer;
@@ -70,7 +70,7 @@ pub struct ConsumerState {
 impl ConsumerState {
     /// Applies the changes of the application's partitions. Returns true if a partition needs its
     /// committed offset.
-    fn apply_changes(&mut self) -> bool {
+    fn apply_changes(&mut self, mark: RequestMark) -> bool {
         let mut needs_committed = false;
         for (partition, wanted) in self.buffer.take_changes() {
             let Some(wanted) = wanted else {
@@ -78,7 +78,7 @@ impl ConsumerState {
                 continue;
             };
 
-            let is_restarted = self.subscription.apply(&partition, wanted);
+            let is_restarted = self.subscription.apply(&partition, wanted, mark);
             if is_restarted && wanted.start == FetchStart::At(StartAt::Committed) {
                 self.group.unpositioned.insert(partition);
                 needs_committed = true;

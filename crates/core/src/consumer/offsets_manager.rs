@@ -18,7 +18,7 @@ use crate::client::{CallReceiver, Completion, RequestManager, Slot, Turn};
 use crate::cluster::TopicPartition;
 use crate::error::Error;
 use crate::invariant::bug;
-use crate::metadata::MetadataChange;
+use crate::metadata::{Metadata, MetadataChange, RequestMark};
 use crate::network::RequestFailure;
 use crate::time::{Instant, WallClock};
 use crate::warnings::Warnings;
@@ -46,8 +46,8 @@ struct WaitingCall {
     /// `called_at` in milliseconds since the Unix epoch.
     wall_millis: i64,
     called_at: Instant,
-    /// The version of the metadata at `called_at`.
-    metadata_version: u64,
+    /// `called_at` among the metadata requests.
+    mark: RequestMark,
     deadline: Instant,
 }
 
@@ -87,7 +87,7 @@ impl OffsetsManager {
                 found: Offsets::new(),
                 wall_millis: self.clock.millis_at(turn.now),
                 called_at: turn.now,
-                metadata_version: turn.client.metadata.version(),
+                mark: turn.client.metadata.mark(),
                 deadline,
             };
 
@@ -166,7 +166,7 @@ impl OffsetsManager {
 
 impl RequestManager<ConsumerState> for OffsetsManager {
     fn poll(&mut self, turn: &mut Turn<'_, ConsumerState>) -> Instant {
-        turn.poll_again |= turn.state.apply_changes();
+        turn.poll_again |= turn.state.apply_changes(turn.client.metadata.mark());
         self.take_calls(turn);
         let unpositioned = turn.state.subscription.take_unpositioned();
         self.query_positions(&unpositioned, turn);
@@ -283,19 +283,8 @@ impl Query {
                 return false;
             }
             Purpose::Call(call) => {
-                // Fail the call if one of its topics is not authorized. Only metadata that arrived
-                // after the call counts, because an ACL may have been added since the older
-                // response.
-                let metadata = &turn.client.metadata;
-                if metadata.version() <= call.metadata_version {
-                    return true;
-                }
-
-                let denied = metadata.cluster().unauthorized_topics().find_map(|topic| {
-                    call.lookups.keys().find(|partition| partition.topic == *topic)
-                });
-                let Some(partition) = denied else { return true };
-                call.slot.complete(Err(errors::not_authorized(partition)));
+                let Some(error) = call.refusal(&turn.client.metadata) else { return true };
+                call.slot.complete(Err(error));
                 return false;
             }
             Purpose::SkippedRecords(_) => {
@@ -327,6 +316,18 @@ impl Query {
 }
 
 impl WaitingCall {
+    /// Returns an error if the brokers refuse to describe one of the call's topics.
+    fn refusal(&self, metadata: &Metadata) -> Option<Error> {
+        let mut refused = metadata.refused_topics();
+        refused.find_map(|(topic, code)| {
+            let partition = self.lookups.keys().find(|partition| partition.topic == *topic)?;
+            metadata.is_answered_since(topic, self.mark).then(|| match code {
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED => errors::not_authorized(partition),
+                _ => errors::partition_refused(partition, code),
+            })
+        })
+    }
+
     /// The first error of a partition ends the whole call.
     fn fail(&mut self, error: Error, asked: &mut OffsetQuery) {
         self.slot.complete(Err(error));

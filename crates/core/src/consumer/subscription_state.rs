@@ -12,6 +12,7 @@ use super::start_at::{LookupStep, OffsetLookup};
 use crate::backoff::{RetryBackoff, RetrySchedule};
 use crate::cluster::{Cluster, NodeId, TopicPartition};
 use crate::config::ClientConfig;
+use crate::metadata::{Metadata, RequestMark};
 use crate::time::Instant;
 use crate::warnings::{Activity, Warnings};
 
@@ -150,6 +151,8 @@ struct FormerPosition {
 pub(super) struct AssignedPartition {
     /// Changes with each assignment and seek.
     pub(super) id: FetchId,
+    /// When `id` changed. Responses to earlier metadata requests cannot refuse the partition.
+    started_at: RequestMark,
     /// The id of the topic that the position belongs to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
     /// The id of the assigned topic (KIP-848). A recreated topic with the same name is not read.
@@ -232,7 +235,12 @@ impl SubscriptionState {
 
     /// Applies a change of the application. Returns true if the partition starts again, after an
     /// assignment or a seek.
-    pub(super) fn apply(&mut self, partition: &TopicPartition, wanted: WantedFetch) -> bool {
+    pub(super) fn apply(
+        &mut self,
+        partition: &TopicPartition,
+        wanted: WantedFetch,
+        mark: RequestMark,
+    ) -> bool {
         let WantedFetch { id, start, owned_topic_id, is_paused } = wanted;
         if let Some(known) = self.partitions.get_mut(partition).filter(|known| known.id == id) {
             known.is_paused = is_paused;
@@ -244,6 +252,7 @@ impl SubscriptionState {
         let before = self.partitions.get(partition);
         let mut assigned = AssignedPartition {
             id,
+            started_at: mark,
             topic_id: Uuid::ZERO,
             owned_topic_id,
             state: FetchState::Fetching,
@@ -335,11 +344,20 @@ impl SubscriptionState {
         self.partitions.keys()
     }
 
-    /// The assigned partitions of a topic.
-    pub(super) fn partitions_of(&self, topic: &Arc<str>) -> Vec<TopicPartition> {
+    /// Returns those assigned partitions of a topic for which the topic's metadata is newer than
+    /// their assignment or seek, each with the mark of that.
+    pub(super) fn answered_partitions_of(
+        &self,
+        topic: &Arc<str>,
+        metadata: &Metadata,
+    ) -> Vec<(TopicPartition, RequestMark)> {
         let first = TopicPartition::new(Arc::clone(topic), i32::MIN);
-        let partitions = self.partitions.range(first..).map(|(partition, _)| partition);
-        partitions.take_while(|partition| partition.topic == *topic).cloned().collect()
+        self.partitions
+            .range(first..)
+            .take_while(|(partition, _)| partition.topic == *topic)
+            .filter(|(_, known)| metadata.is_answered_since(topic, known.started_at))
+            .map(|(partition, known)| (partition.clone(), known.started_at))
+            .collect()
     }
 
     pub(super) fn mark_reported(&mut self, partition: &TopicPartition) {
@@ -596,7 +614,7 @@ mod tests {
             owned_topic_id: Uuid::ZERO,
             is_paused: false,
         };
-        subscription.apply(&partition, wanted);
+        subscription.apply(&partition, wanted, RequestMark::default());
         subscription.take_changed(Instant::ORIGIN);
         (subscription, partition)
     }

@@ -91,7 +91,13 @@ fn request_failures() -> [RequestFailure; 7] {
 fn metadata_errors() -> [MetadataError; 8] {
     let topic = || Arc::from("t");
     [
-        MetadataError::TimedOut { topic: topic(), waited: SECOND, cause: "refused".into() },
+        MetadataError::TimedOut {
+            topic: topic(),
+            subject: "topic `t` is not in the metadata".into(),
+            waited: SECOND,
+            code: None,
+            cause: "refused".into(),
+        },
         MetadataError::TopicAuthorization { topic: topic() },
         MetadataError::InvalidTopic { topic: topic() },
         MetadataError::Topic { topic: topic(), code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION },

@@ -9,6 +9,7 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ErrorCode, Uuid};
 
+use super::answers::{RequestMark, TopicAnswer, TopicAnswers};
 use super::stale_metadata_guard::{ResponseSource, UnconfirmedChanges};
 use super::{RefreshReason, WantedTopics};
 use crate::cluster::{Cluster, Node, PartitionInfo, Removal, TopicInfo};
@@ -37,6 +38,7 @@ const GAP_PARTITIONS_MAX: usize = 10_000;
 pub(super) struct Merged {
     pub(super) cluster: Cluster,
     pub(super) topic_errors: BTreeMap<Arc<str>, ErrorCode>,
+    pub(super) answers: TopicAnswers,
     /// The topics to request again, with the reason.
     pub(super) ask_again: Vec<(Arc<str>, RefreshReason)>,
     /// The differences from the previous snapshot.
@@ -48,7 +50,12 @@ pub(super) struct Merged {
 impl Merged {
     /// Whether a part of the response was ignored, because it contradicts the view.
     pub(super) fn has_unconfirmed_changes(&self) -> bool {
-        self.ask_again.iter().any(|(topic, reason)| match reason {
+        self.has_contradiction(&self.ask_again)
+    }
+
+    /// Whether one of these topics is requested again because the response contradicts the view.
+    fn has_contradiction(&self, ask_again: &[(Arc<str>, RefreshReason)]) -> bool {
+        ask_again.iter().any(|(topic, reason)| match reason {
             RefreshReason::OlderEpoch | RefreshReason::OtherTopicId => true,
             RefreshReason::ResponseError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                 self.cluster.topic(topic).is_some()
@@ -101,6 +108,8 @@ pub(super) struct Merge<'a> {
     pub(super) unconfirmed: &'a mut UnconfirmedChanges,
     pub(super) old: &'a Cluster,
     pub(super) old_errors: &'a BTreeMap<Arc<str>, ErrorCode>,
+    pub(super) old_answers: &'a TopicAnswers,
+    pub(super) request: RequestMark,
     pub(super) source: ResponseSource,
     pub(super) api_version: i16,
     pub(super) partial: bool,
@@ -118,6 +127,7 @@ impl Merge<'_> {
         let mut merged = Merged {
             cluster: Cluster::without_topics(id, nodes, controller).with_topics_of(self.old),
             topic_errors: self.old_errors.clone(),
+            answers: self.old_answers.clone(),
             ask_again: Vec::new(),
             change: MetadataChange { nodes_changed: !same_nodes, ..MetadataChange::default() },
             progress: !same_nodes || self.old.is_bootstrap(),
@@ -129,11 +139,20 @@ impl Merge<'_> {
             let Some(name) = topic.name.as_deref().and_then(|name| self.intern(name)) else {
                 continue;
             };
+            if self.old_answers.is_superseded(&name, self.request) {
+                continue;
+            }
+
+            let of_other_topics = merged.ask_again.len();
             if topic.error_code.is_ok() {
-                self.merge_topic(name, topic, &mut gaps_left, &mut merged);
+                self.merge_topic(Arc::clone(&name), topic, &mut gaps_left, &mut merged);
             } else {
                 self.merge_error(&name, topic.error_code, &mut merged);
             }
+
+            let is_accepted = !merged.has_contradiction(&merged.ask_again[of_other_topics..]);
+            let answer = TopicAnswer { request: self.request, source: self.source, is_accepted };
+            merged.answers.record(name, answer);
         }
 
         if !same_nodes {
@@ -198,11 +217,12 @@ impl Merge<'_> {
         };
         let keeps = |topic: &str| match self.wanted {
             Some(wanted) => wanted.contains(topic),
-            None => named.contains(topic),
+            None => named.contains(topic) || self.old_answers.is_superseded(topic, self.request),
         };
 
         merged.retain_topics(keeps);
         merged.topic_errors.retain(|topic, _| keeps(topic));
+        merged.answers.record_full(self.request, keeps);
         self.unconfirmed.older_epochs.retain(|(topic, _), _| keeps(topic));
         self.unconfirmed.unknown_topics.retain(|topic, _| keeps(topic));
         self.unconfirmed.fewer_partitions.retain(|topic, _| keeps(topic));
@@ -227,6 +247,8 @@ impl Merge<'_> {
                     merged.remove_topic(name, Removal::Gone);
                 }
             }
+            // The topic may have been unauthorized so far.
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => merged.remove_topic(name, Removal::Gone),
             _ => {}
         }
 

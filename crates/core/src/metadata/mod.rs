@@ -4,6 +4,7 @@
 //! sends the requests (Kafka: `Metadata`, `ProducerMetadata`,
 //! `NetworkClient.DefaultMetadataUpdater`).
 
+mod answers;
 mod merge;
 mod new_topic_ids;
 mod rebootstrap;
@@ -23,18 +24,20 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
+pub use answers::RequestMark;
 pub use merge::MetadataChange;
 pub use refresh::{PlannedRequest, RefreshReason, RefreshReport};
 pub use updater::MetadataUpdater;
 pub use view::{MetadataHandle, MetadataView};
-pub use wait::{AuthenticationWatch, MetadataError, MetadataWait};
+pub use wait::{AuthenticationWatch, MetadataError, MetadataWait, check_topic_name};
 
+use self::answers::TopicAnswers;
 use self::merge::Merge;
 use self::new_topic_ids::NewTopicIds;
 use self::rebootstrap::BootstrapList;
 use self::refresh_schedule::RefreshSchedule;
 use self::stale_metadata_guard::{ResponseSource, StaleMetadataGuard};
-use self::view::{AuthenticationFailures, Shared};
+use self::view::{AuthenticationFailures, Shared, Urgency};
 use self::wanted_topics::WantedTopics;
 use crate::authentication::{AuthenticationFailure, LoginRefusal};
 use crate::cluster::{Cluster, Node, TopicPartition};
@@ -112,6 +115,7 @@ impl Metadata {
             connection_failures: Arc::default(),
             closed: false,
             authentication: AuthenticationFailures::default(),
+            answers: TopicAnswers::default(),
         };
         Self {
             shared: Arc::new(Shared::new(view.clone(), signal)),
@@ -169,14 +173,54 @@ impl Metadata {
         &self.view.cluster
     }
 
-    /// The time of the last metadata response, if the topic does not exist according to the
-    /// responses.
-    pub(crate) fn missing_topic_answered_at(&self, topic: &str) -> Option<Instant> {
-        let is_unknown =
-            self.view.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        // A single UNKNOWN_TOPIC_OR_PARTITION is ignored while the topic is known.
-        let is_missing = is_unknown && self.view.cluster.topic(topic).is_none();
-        if is_missing { Some(self.view.updated_at) } else { None }
+    /// Returns a mark that precedes all requests that are sent from now on. A manager takes one
+    /// when it learns of a call, and then believes only the refusals since that mark.
+    pub(crate) fn mark(&self) -> RequestMark {
+        self.shared.mark()
+    }
+
+    /// Returns the topics that brokers refuse to describe, with the reason. The refusals may be
+    /// old, so a caller must be told only of those that are
+    /// [answered since](Self::is_answered_since) its call.
+    pub(crate) fn refused_topics(&self) -> impl Iterator<Item = (&Arc<str>, ErrorCode)> {
+        let cluster = &self.view.cluster;
+        let denied = cluster.unauthorized_topics();
+        let invalid = cluster.invalid_topics();
+
+        let denied = denied.map(|topic| (topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+        denied.chain(invalid.map(|topic| (topic, ErrorCode::INVALID_TOPIC_EXCEPTION)))
+    }
+
+    /// Whether the view's state of a topic is from a request that was sent after `mark`.
+    pub(crate) fn is_answered_since(&self, topic: &str, mark: RequestMark) -> bool {
+        self.view.answers.since(topic, mark).is_some()
+    }
+
+    /// Whether a request for all topics was sent after `mark`, and has been answered.
+    pub(crate) fn has_full_response_since(&self, mark: RequestMark) -> bool {
+        self.view.answers.has_full_response_since(mark)
+    }
+
+    /// Returns the topics that do not exist according to their last responses.
+    pub(crate) fn missing_topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.view.topic_errors.keys().filter(|topic| self.is_topic_missing(topic))
+    }
+
+    /// Whether a topic does not exist according to its last responses, however old they are.
+    pub(crate) fn is_topic_missing(&self, topic: &str) -> bool {
+        self.missing_topic_answered_at(topic, RequestMark::default()).is_some()
+    }
+
+    /// The time of the topic's last response, if that says that the topic does not exist, and its
+    /// request was sent after `mark`.
+    pub(crate) fn missing_topic_answered_at(
+        &self,
+        topic: &str,
+        mark: RequestMark,
+    ) -> Option<Instant> {
+        let answer = self.view.answers.since(topic, mark)?;
+        let is_missing = self.topic_error(topic) == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        if is_missing { Some(answer.source.at) } else { None }
     }
 
     /// Whether a broker has reported another id for a topic, which the view does not have yet.
@@ -207,9 +251,8 @@ impl Metadata {
         self.refresh.is_needed()
     }
 
-    /// Requests a refresh of all topics. Returns the current version: the refresh is complete when
-    /// the version is greater.
-    pub fn request_update(&mut self, reason: RefreshReason) -> u64 {
+    /// Requests a refresh of all topics.
+    pub fn request_update(&mut self, reason: RefreshReason) {
         if let RefreshReason::Stale(
             ErrorCode::UNKNOWN_TOPIC_ID
             | ErrorCode::INCONSISTENT_TOPIC_ID
@@ -220,7 +263,6 @@ impl Metadata {
         }
 
         self.refresh.demand(reason);
-        self.view.version
     }
 
     /// Requests metadata for the topics that have an unresponsive leader, because they may have new
@@ -260,6 +302,12 @@ impl Metadata {
     /// With allow.auto.create.topics, the request may create the topic. So call this only while a
     /// record or a call waits for it.
     pub fn add_topic(&mut self, topic: &Arc<str>, now: Instant) {
+        // The public calls refuse such a name. If one were wanted all the same, no request for all
+        // topics could be encoded any more.
+        if check_topic_name(topic).is_err() {
+            return;
+        }
+
         if self.allow_auto_create {
             self.wanted.allow_creation(topic);
         }
@@ -276,9 +324,15 @@ impl Metadata {
     /// [`next_update_at`](Self::next_update_at).
     pub fn poll(&mut self, now: Instant) {
         let mail = self.shared.take_mail();
-        for topic in &mail.topics {
+        for (topic, urgency) in &mail.topics {
+            if *urgency == Urgency::AtOnce {
+                let version = self.refresh.next_version();
+                self.wanted.ask_at_once(topic, version, RefreshReason::Requested);
+            }
             self.add_topic(topic, now);
         }
+
+        self.guard.stale_source = mail.stale_source.or(self.guard.stale_source);
         if let Some(reason) = mail.update {
             self.request_update(reason);
         }
@@ -383,6 +437,7 @@ impl Metadata {
             topics: names,
             planned_at: now,
             broker: None,
+            mark: self.shared.count_request(),
             node: None,
             expects_change: false,
             is_creation_allowed: self.allow_auto_create,
@@ -458,6 +513,8 @@ impl Metadata {
             unconfirmed: &mut self.guard.unconfirmed,
             old: &self.view.cluster,
             old_errors: &self.view.topic_errors,
+            old_answers: &self.view.answers,
+            request: planned.mark,
             source,
             api_version,
             partial: planned.partial,
@@ -474,17 +531,24 @@ impl Metadata {
         self.view.cluster = Arc::new(merged.cluster);
         self.change.add(merged.change);
         self.view.topic_errors = Arc::new(merged.topic_errors);
+        self.view.answers = merged.answers;
 
         let version = self.refresh.next_version();
         for (topic, reason) in &merged.ask_again {
             match self.topics {
                 MetadataTopics::Wanted => self.wanted.ask_again(topic, version, *reason),
-                MetadataTopics::All => drop(self.request_update(*reason)),
+                MetadataTopics::All => self.request_update(*reason),
             }
         }
-        let lacks_topic =
-            merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
-        self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
+
+        // A lookup that has found its topic is no failed attempt, even if nothing has changed. A
+        // program that looks often would otherwise delay the refresh after the next failover.
+        let is_lookup = planned.partial && planned.reason == RefreshReason::Requested;
+        if !is_lookup || !merged.ask_again.is_empty() {
+            let lacks_topic =
+                merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
+            self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
+        }
 
         // A broker may lag behind if it contradicts the view, or if it lacks a change that we
         // expect. Then the next request should go to another one.

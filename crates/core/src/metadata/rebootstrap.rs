@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::answers::TopicAnswers;
 use super::merge::drop_unknown_leaders;
 use super::stale_metadata_guard::UnconfirmedChanges;
 use super::{Metadata, MetadataChange};
@@ -188,6 +189,7 @@ impl Metadata {
 
         self.guard.unconfirmed = UnconfirmedChanges::default();
         self.bootstrap.other_cluster = None;
+        self.view.answers = TopicAnswers::default();
         self.view.last_failure = None;
         self.restart_with(self.bootstrap.cluster().with_learned(Some(id.into()), []), now);
     }

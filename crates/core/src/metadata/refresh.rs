@@ -7,6 +7,7 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::MetadataRequest;
 
+use super::RequestMark;
 use crate::network::NodeId;
 use crate::time::Instant;
 
@@ -116,6 +117,8 @@ pub struct PlannedRequest {
     pub planned_at: Instant,
     /// The `host:port` of the broker that gets the request, if it is already known.
     pub broker: Option<Arc<str>>,
+    /// Its place among the client's requests.
+    pub(super) mark: RequestMark,
     /// The node that has answered.
     pub(super) node: Option<NodeId>,
     /// Whether one of the reasons shows that the view is wrong.

@@ -229,16 +229,13 @@ fn metadata_05_missing_topic_returns_at_once_with_its_last_id() {
     for (node, is_missing) in [(1, false), (2, true)] {
         metadata.receive(node, RefreshReason::Requested, &changed(unknown_topic));
         assert_eq!(
-            metadata.missing_topic_answered_at("t"),
+            metadata.missing_topic_answered_at("t", RequestMark::default()),
             is_missing.then_some(metadata.view.updated_at)
         );
     }
     metadata.receive(1, RefreshReason::Requested, &response());
-    assert!(
-        metadata.cluster().topic("t").is_some()
-            && metadata.missing_topic_answered_at("t").is_none()
-    );
-    assert_eq!(metadata.missing_topic_answered_at("other"), None);
+    assert!(metadata.cluster().topic("t").is_some() && !metadata.is_topic_missing("t"));
+    assert!(!metadata.is_topic_missing("other"));
 }
 
 #[test]

@@ -1,16 +1,18 @@
 //! The metadata as callers' threads see it, and their requests for topics and refreshes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use arc_swap::Guard;
 use milena_protocol::ErrorCode;
 
+use super::answers::{RequestMark, TopicAnswers};
 use super::{RefreshReason, RefreshReport};
 use crate::authentication::AuthenticationFailure;
 use crate::cluster::Cluster;
+use crate::network::NodeId;
 use crate::signal::Signal;
-use crate::sync::{ArcSwap, Event, EventListener, Mutex};
+use crate::sync::{ArcSwap, AtomicU64, Event, EventListener, Mutex, Ordering};
 use crate::time::Instant;
 
 /// The maximum number of stored refresh reports. The oldest is dropped first.
@@ -41,6 +43,21 @@ pub struct MetadataView {
     /// Whether the client is closed.
     pub closed: bool,
     pub(super) authentication: AuthenticationFailures,
+    pub(super) answers: TopicAnswers,
+}
+
+#[doc(hidden)]
+impl MetadataView {
+    /// Returns the error of a topic, if it is from a request that was sent after `mark`.
+    pub fn topic_error_since(&self, topic: &str, mark: RequestMark) -> Option<ErrorCode> {
+        self.answers.since(topic, mark)?;
+        self.topic_errors.get(topic).copied()
+    }
+
+    /// Whether the state of every topic is from a request that was sent after `mark`.
+    pub fn is_refreshed_since(&self, mark: RequestMark) -> bool {
+        self.answers.has_full_response_since(mark) && self.answers.are_all_accepted()
+    }
 }
 
 /// The authentication failures that were reported to all waiting callers.
@@ -64,14 +81,25 @@ impl AuthenticationFailures {
 /// Requests of callers that the driver has not handled yet.
 #[derive(Debug, Default)]
 pub(super) struct Mailbox {
-    pub(super) topics: BTreeSet<Arc<str>>,
+    pub(super) topics: BTreeMap<Arc<str>, Urgency>,
     pub(super) update: Option<RefreshReason>,
+    /// A broker whose answer a caller wants to have confirmed by another one.
+    pub(super) stale_source: Option<NodeId>,
+}
+
+/// When to request a topic that the client already uses. A new topic is always requested at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Urgency {
+    AfterBackoff,
+    AtOnce,
 }
 
 #[derive(Debug)]
 pub(super) struct Shared {
     view: ArcSwap<MetadataView>,
     updated: Event,
+    /// The number of requests so far. The driver counts a request before it sends it.
+    requests: AtomicU64,
     mailbox: Mutex<Mailbox>,
     reports: Mutex<VecDeque<RefreshReport>>,
     signal: Arc<Signal>,
@@ -82,6 +110,7 @@ impl Shared {
         Self {
             view: ArcSwap::from_pointee(view),
             updated: Event::new(),
+            requests: AtomicU64::new(0),
             mailbox: Mutex::default(),
             reports: Mutex::default(),
             signal,
@@ -92,6 +121,16 @@ impl Shared {
     pub(super) fn publish(&self, view: MetadataView) {
         self.view.store(Arc::new(view));
         self.updated.notify(usize::MAX);
+    }
+
+    /// Returns a mark that precedes all requests that are sent from now on.
+    pub(super) fn mark(&self) -> RequestMark {
+        RequestMark(self.requests.load(Ordering::SeqCst))
+    }
+
+    /// Counts a request that is about to be sent, and returns its mark.
+    pub(super) fn count_request(&self) -> RequestMark {
+        RequestMark(self.requests.fetch_add(1, Ordering::SeqCst) + 1)
     }
 
     pub(super) fn take_mail(&self) -> Mailbox {
@@ -146,27 +185,45 @@ impl MetadataHandle {
     ///
     /// Returns false if too many requests are waiting. Try again after the next update.
     pub fn want_topic(&self, topic: &str) -> bool {
+        self.request_topic(topic, Urgency::AfterBackoff, None)
+    }
+
+    /// Like [`want_topic`](Self::want_topic). The request avoids the broker `stale_source`.
+    pub(super) fn request_topic(
+        &self,
+        topic: &str,
+        urgency: Urgency,
+        stale_source: Option<NodeId>,
+    ) -> bool {
         let mut mailbox = self.shared.mailbox.lock();
-        if !mailbox.topics.contains(topic) {
-            if mailbox.topics.len() >= MAILBOX_TOPICS_MAX {
-                return false;
-            }
-            mailbox.topics.insert(topic.into());
+        if let Some(earlier) = mailbox.topics.get_mut(topic) {
+            *earlier = urgency.max(*earlier);
+        } else if mailbox.topics.len() < MAILBOX_TOPICS_MAX {
+            mailbox.topics.insert(topic.into(), urgency);
+        } else {
+            return false;
         }
+        mailbox.stale_source = stale_source.or(mailbox.stale_source);
         drop(mailbox);
 
         self.shared.signal.notify();
         true
     }
 
-    /// Requests a refresh of all topics that the client uses. Returns the current version: the
-    /// refresh is complete when the view has a greater one.
-    pub fn request_update(&self, reason: RefreshReason) -> u64 {
-        // Read the version before requesting. A concurrent update must not count as the response.
-        let version = self.view().version;
+    /// Returns a mark that precedes all requests that are sent from now on.
+    pub fn mark(&self) -> RequestMark {
+        self.shared.mark()
+    }
+
+    /// Requests a refresh of all topics that the client uses. It is complete when the view
+    /// [is refreshed since](MetadataView::is_refreshed_since) the returned mark.
+    pub fn request_update(&self, reason: RefreshReason) -> RequestMark {
+        // Take the mark first. The driver may send the request at once, and would then send no
+        // other one after the mark.
+        let mark = self.mark();
         self.shared.mailbox.lock().update.get_or_insert(reason);
         self.shared.signal.notify();
-        version
+        mark
     }
 
     /// Takes the reports of the refreshes since the last call, oldest first. At most 64 are stored.

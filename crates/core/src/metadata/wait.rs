@@ -6,26 +6,51 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use milena_protocol::ErrorCode;
+use milena_protocol::{ErrorCode, MAX_STRING};
 
-use super::{MetadataHandle, MetadataView};
+use super::stale_metadata_guard::Confirmation;
+use super::view::Urgency;
+use super::{MetadataHandle, MetadataView, RequestMark};
 use crate::authentication::AuthenticationFailure;
+use crate::cluster::TopicInfo;
 use crate::error::{Error, ErrorKind};
 use crate::sync::EventListener;
 use crate::time::Instant;
 
+/// The number of responses that must lack a partition before a call is refused for it. Kafka's
+/// brokers learn of a new partition one after the other, shortly after `create_partitions` returns.
+const MISSING_PARTITION_RESPONSES: u32 = 2;
+
+/// The number of characters that an error quotes of a name that is too long.
+const QUOTED_CHARS_MAX: usize = 40;
+
 /// The reason why a topic's metadata is not available.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MetadataError {
-    /// The topic was not in the metadata before the deadline (max.block.ms).
-    #[error("topic `{topic}` is not in the metadata after {} ms: {cause}", .waited.as_millis())]
+    /// The topic, or its partition, was not in the metadata before the deadline (max.block.ms).
+    #[error("{subject} after {} ms: {cause}", .waited.as_millis())]
     TimedOut {
         /// The topic.
         topic: Arc<str>,
+        /// What the metadata lacks, as a sentence.
+        subject: Arc<str>,
         /// The duration of the wait.
         waited: Duration,
-        /// The topic's last error, or the last failure to connect, with the address.
+        /// The topic's error, if a broker has returned one during the wait.
+        code: Option<ErrorCode>,
+        /// That error, or the last failure to connect, with the address.
         cause: Arc<str>,
+    },
+    /// No request can contain the topic's name.
+    #[error(
+        "the topic name `{start}...` has {bytes} bytes: use 1 to 249 of the characters a-z A-Z \
+         0-9 . _ -"
+    )]
+    NameTooLong {
+        /// The first characters of the name.
+        start: Arc<str>,
+        /// The length of the name.
+        bytes: usize,
     },
     /// The client is not authorized to describe the topic.
     #[error("not authorized to use topic `{topic}`: grant this client's principal DESCRIBE on it")]
@@ -80,8 +105,9 @@ impl Error {
         let of_kind = |kind| Self::new(kind, error.clone());
         let of_code = |code| Self::of_code(code, error.clone());
         match error {
-            MetadataError::TimedOut { topic, .. } => {
-                let timeout = match view.topic_errors.get(topic) {
+            MetadataError::NameTooLong { .. } => of_code(ErrorCode::INVALID_TOPIC_EXCEPTION),
+            MetadataError::TimedOut { topic, code, .. } => {
+                let timeout = match code {
                     Some(code) => of_code(*code),
                     None => of_kind(ErrorKind::of_timeout(&view.cluster)),
                 };
@@ -107,31 +133,84 @@ impl Error {
     }
 }
 
+/// Refuses a topic name that is too long to encode (behaviour metadata_77). Each call that takes a
+/// name checks it first, because a request is shared by many calls, and one such name would fail
+/// all of them. All other names are left to the brokers.
+///
+/// # Errors
+/// The name has more than 32,767 bytes.
+pub fn check_topic_name(topic: &str) -> Result<(), Error> {
+    match name_too_long(topic) {
+        Some(error) => Err(Error::of_code(ErrorCode::INVALID_TOPIC_EXCEPTION, error)),
+        None => Ok(()),
+    }
+}
+
+fn name_too_long(topic: &str) -> Option<MetadataError> {
+    if topic.len() <= MAX_STRING {
+        return None;
+    }
+    let start: String = topic.chars().take(QUOTED_CHARS_MAX).collect();
+    Some(MetadataError::NameTooLong { start: start.into(), bytes: topic.len() })
+}
+
+/// Whether Kafka's rules for names allow this one. A broker can call such a name invalid all the
+/// same, but only while it collides with another topic, as `a.b` does with `a_b`.
+fn is_legal_name(topic: &str) -> bool {
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=249).contains(&topic.len()) && topic.bytes().all(is_legal) && !matches!(topic, "." | "..")
+}
+
 /// What a metadata view has of the requested topic and partition.
-enum TopicPresence {
+enum TopicPresence<'a> {
     /// The view contains the topic and the partition.
-    Present,
+    Present(&'a Arc<TopicInfo>),
     /// The view does not contain the topic.
     Absent,
     /// The topic, with this number of partitions, but not the requested partition.
     OutOfRange(usize),
 }
 
+/// Why a caller waits for a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// It is about to send a record. A missing topic may yet be created.
+    Send,
+    /// It asks for the partitions of a topic that the client reads. Like Kafka's consumer, it fails
+    /// if the topic is missing.
+    LookupInUse,
+    /// The same for any other topic. Nothing keeps the view of such a topic up to date, so only a
+    /// new response counts.
+    Lookup,
+}
+
 /// One caller's wait for a topic, as a state machine.
 ///
 /// The caller repeats: [`MetadataHandle::listen`], then [`poll`](Self::poll), and while that is
-/// pending, await the listener or the deadline.
+/// pending, await the listener or the deadline. Only a response to a request after the first poll
+/// can refuse the call; `answers.rs` says why.
 #[derive(Debug)]
 pub struct MetadataWait {
     topic: Arc<str>,
     partition: Option<i32>,
+    purpose: Purpose,
     deadline: Instant,
-    started: Option<Instant>,
-    /// The version of the view when the topic was requested. Only a newer view contains the
-    /// response.
+    /// `None` before the first poll.
+    start: Option<WaitStart>,
+    /// The version of the view when the topic was last requested.
     asked_at: Option<u64>,
-    /// The number of authentication failures before this wait. Only a later one ends it.
-    earlier_failures: Option<u64>,
+    /// The responses that have lacked the partition.
+    missing_partition: Confirmation,
+    /// The last request whose response `missing_partition` has counted.
+    counted_request: RequestMark,
+}
+
+/// What had happened before a wait began, and so cannot end it.
+#[derive(Clone, Copy, Debug)]
+struct WaitStart {
+    at: Instant,
+    mark: RequestMark,
+    authentication_failures: u64,
 }
 
 impl MetadataWait {
@@ -140,11 +219,20 @@ impl MetadataWait {
         Self {
             topic: topic.into(),
             partition,
+            purpose: Purpose::Send,
             deadline,
-            started: None,
+            start: None,
             asked_at: None,
-            earlier_failures: None,
+            missing_partition: Confirmation::default(),
+            counted_request: RequestMark::default(),
         }
+    }
+
+    /// Waits for the partitions of a topic on behalf of a consumer. It fails if the topic does not
+    /// exist, and it takes them from the view only if the topic `is_in_use`.
+    pub fn for_lookup(topic: &str, is_in_use: bool, deadline: Instant) -> Self {
+        let purpose = if is_in_use { Purpose::LookupInUse } else { Purpose::Lookup };
+        Self { purpose, ..Self::new(topic, None, deadline) }
     }
 
     /// The latest time of the next [`poll`](Self::poll).
@@ -162,48 +250,72 @@ impl MetadataWait {
         metadata: &MetadataHandle,
         now: Instant,
     ) -> Poll<Result<(), MetadataError>> {
-        let started = *self.started.get_or_insert(now);
+        self.poll_topic(metadata, now).map_ok(drop)
+    }
+
+    /// Like [`poll`](Self::poll), and returns the topic, which the next view may lack again.
+    ///
+    /// # Errors
+    /// Like [`poll`](Self::poll).
+    pub fn poll_topic(
+        &mut self,
+        metadata: &MetadataHandle,
+        now: Instant,
+    ) -> Poll<Result<Arc<TopicInfo>, MetadataError>> {
         let view = metadata.view();
+        let start = *self.start.get_or_insert_with(|| WaitStart {
+            at: now,
+            mark: metadata.mark(),
+            authentication_failures: view.authentication.count,
+        });
         if view.closed {
             let fatal = view.fatal.clone().map(MetadataError::Fatal);
             return Poll::Ready(Err(fatal.unwrap_or(MetadataError::Closed)));
         }
 
         let presence = self.presence(&view, now);
-        if matches!(presence, TopicPresence::Present) {
-            return Poll::Ready(Ok(()));
+        let answer = view.answers.since(&self.topic, start.mark).copied();
+        if let TopicPresence::Present(topic) = presence
+            && (self.purpose != Purpose::Lookup || answer.is_some())
+        {
+            return Poll::Ready(Ok(Arc::clone(topic)));
+        }
+        if let Some(error) = self.error_without_response(&view, start) {
+            return Poll::Ready(Err(error));
         }
 
-        let earlier_failures = *self.earlier_failures.get_or_insert(view.authentication.count);
-        if let Some(failure) = view.authentication.after(earlier_failures) {
-            return Poll::Ready(Err(MetadataError::Authentication(failure)));
-        }
-        if let Some(error) = self.final_error(&view, &presence) {
-            return Poll::Ready(Err(error));
+        let mut stale_source = None;
+        if let Some(answer) = answer
+            && answer.request > self.counted_request
+            && let Some(refusal) = self.refusal(&view, &presence)
+        {
+            self.counted_request = answer.request;
+            let needs_confirmation = matches!(refusal, MetadataError::PartitionOutOfRange { .. });
+            if !needs_confirmation
+                || self.missing_partition.confirm(answer.source, MISSING_PARTITION_RESPONSES)
+            {
+                return Poll::Ready(Err(refusal));
+            }
+            stale_source = answer.source.node.filter(|_| answer.source.brokers > 1);
         }
 
         // Request the topic once per version of the view. Do that before checking the deadline, so
         // that with max.block.ms=0 a later call finds the topic.
         let needs_request = self.asked_at.is_none_or(|asked| view.version > asked);
-        if needs_request && metadata.want_topic(&self.topic) {
+        let is_new_lookup = self.purpose == Purpose::Lookup && self.asked_at.is_none();
+        let urgency = if is_new_lookup { Urgency::AtOnce } else { Urgency::AfterBackoff };
+        if needs_request && metadata.request_topic(&self.topic, urgency, stale_source) {
             tracing::trace!(topic = %self.topic, version = view.version, "waiting for metadata");
             self.asked_at = Some(view.version);
         }
 
         if now >= self.deadline {
-            let cause = self.cause(&view);
-            let waited = now - started;
-            return Poll::Ready(Err(MetadataError::TimedOut {
-                topic: Arc::clone(&self.topic),
-                waited,
-                cause,
-            }));
+            return Poll::Ready(Err(self.timeout(&view, &presence, start, now)));
         }
-
         Poll::Pending
     }
 
-    fn presence(&self, view: &MetadataView, now: Instant) -> TopicPresence {
+    fn presence<'a>(&self, view: &'a MetadataView, now: Instant) -> TopicPresence<'a> {
         let Some(topic) = view.cluster.topic(&self.topic) else { return TopicPresence::Absent };
         if topic.partitions.is_empty() {
             return TopicPresence::Absent;
@@ -215,7 +327,7 @@ impl MetadataWait {
             Some(partition) if topic.partition(partition).is_none() => {
                 TopicPresence::OutOfRange(topic.partitions.len())
             }
-            _ => TopicPresence::Present,
+            _ => TopicPresence::Present(topic),
         }
     }
 
@@ -224,47 +336,98 @@ impl MetadataWait {
     pub fn last_error(&self, metadata: &MetadataHandle, now: Instant) -> Option<MetadataError> {
         let view = metadata.view();
         let failure = view.authentication.last.clone().map(MetadataError::Authentication);
-        failure.or_else(|| self.refused(&view, &self.presence(&view, now)))
+        failure.or_else(|| self.refusal(&view, &self.presence(&view, now)))
     }
 
-    /// An error that waiting cannot solve.
-    fn final_error(&self, view: &MetadataView, presence: &TopicPresence) -> Option<MetadataError> {
+    /// An error that no further response about the topic can solve.
+    fn error_without_response(
+        &self,
+        view: &MetadataView,
+        start: WaitStart,
+    ) -> Option<MetadataError> {
+        if let Some(error) = name_too_long(&self.topic) {
+            return Some(error);
+        }
+        if let Some(failure) = view.authentication.after(start.authentication_failures) {
+            return Some(MetadataError::Authentication(failure));
+        }
         if let Some(reason) = &view.fatal {
             return Some(MetadataError::Fatal(Arc::clone(reason)));
         }
 
         let is_invalid =
             view.topic_errors.get(&self.topic) == Some(&ErrorCode::INVALID_TOPIC_EXCEPTION);
-        // Other errors may be outdated: trust them only in a response that is newer than this wait.
-        let is_fresh = self.asked_at.is_some_and(|asked| view.version > asked);
-        if is_invalid || is_fresh { self.refused(view, presence) } else { None }
+        if is_invalid && !is_legal_name(&self.topic) {
+            return Some(MetadataError::InvalidTopic { topic: Arc::clone(&self.topic) });
+        }
+        None
     }
 
-    /// The error that the view has for the topic or partition, unless it is retriable.
-    fn refused(&self, view: &MetadataView, presence: &TopicPresence) -> Option<MetadataError> {
+    /// The error that the view has for the topic or partition, unless it is worth waiting for its
+    /// end.
+    fn refusal(&self, view: &MetadataView, presence: &TopicPresence<'_>) -> Option<MetadataError> {
         let topic = Arc::clone(&self.topic);
         match (presence, view.topic_errors.get(&self.topic).copied()) {
             (_, Some(ErrorCode::INVALID_TOPIC_EXCEPTION)) => {
                 Some(MetadataError::InvalidTopic { topic })
             }
-            (TopicPresence::OutOfRange(count), _) => Some(MetadataError::PartitionOutOfRange {
+            (_, Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => {
+                Some(MetadataError::TopicAuthorization { topic })
+            }
+            (_, Some(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))
+                if self.purpose != Purpose::Send =>
+            {
+                Some(MetadataError::Topic { topic, code })
+            }
+            (_, Some(code)) if !code.is_retriable() => Some(MetadataError::Topic { topic, code }),
+            // A response with an error for the topic says nothing about its partitions.
+            (TopicPresence::OutOfRange(count), None) => Some(MetadataError::PartitionOutOfRange {
                 topic,
                 partition: self.partition.unwrap_or_default(),
                 count: format!("[0, {count})").into(),
             }),
-            (_, Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) => {
-                Some(MetadataError::TopicAuthorization { topic })
-            }
-            (_, Some(code)) if !code.is_retriable() => Some(MetadataError::Topic { topic, code }),
             _ => None,
         }
     }
 
-    fn cause(&self, view: &MetadataView) -> Arc<str> {
-        match (view.topic_errors.get(&self.topic), &view.last_failure) {
-            (Some(code), _) => format!("{code}: {}", code.message()).into(),
-            (None, Some(failure)) => Arc::clone(failure),
-            (None, None) => "no broker has answered yet".into(),
+    fn timeout(
+        &self,
+        view: &MetadataView,
+        presence: &TopicPresence<'_>,
+        start: WaitStart,
+        now: Instant,
+    ) -> MetadataError {
+        let topic = &self.topic;
+        let subject = match presence {
+            TopicPresence::Absent => format!("topic `{topic}` is not in the metadata"),
+            TopicPresence::Present(_) => format!("topic `{topic}` has no new metadata"),
+            TopicPresence::OutOfRange(count) => format!(
+                "partition {} of topic `{topic}` is not among its known partitions [0, {count})",
+                self.partition.unwrap_or_default()
+            ),
+        };
+
+        // A call that may not wait at all can only learn what earlier calls have found out.
+        let has_waited = self.deadline > start.at;
+        let mark = if has_waited { start.mark } else { RequestMark::default() };
+        let code = view.topic_error_since(topic, mark);
+
+        let cause = match (code, &view.last_failure, view.topic_errors.get(topic)) {
+            (Some(code), ..) => format!("{code}: {}", code.message()),
+            (None, Some(failure), _) => failure.to_string(),
+            (None, None, _) if view.version == 0 => "no broker has answered yet".to_owned(),
+            (None, None, Some(earlier)) => {
+                format!("the refresh has not ended yet, and the last response had {earlier}")
+            }
+            (None, None, None) => "the refresh has not ended yet".to_owned(),
+        };
+
+        MetadataError::TimedOut {
+            topic: Arc::clone(topic),
+            subject: subject.into(),
+            waited: now - start.at,
+            code,
+            cause: cause.into(),
         }
     }
 }

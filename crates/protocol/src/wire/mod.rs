@@ -14,4 +14,4 @@ pub use encoder::{Encoder, PAYLOAD_CHUNK_MIN};
 
 /// Kafka's limit for strings. It also applies to flexible versions, although their length field
 /// could be larger.
-const MAX_STRING: usize = i16::MAX as usize;
+pub const MAX_STRING: usize = i16::MAX as usize;

@@ -69,12 +69,11 @@ async fn metadata_contains_all_brokers() -> Result<()> {
         let mut view = watch.view();
         while view.cluster.nodes().len() < kafka.brokers().brokers() {
             ticks.tick().await;
-            watch.refresh();
-            view = watch.changed(view.version).await;
+            view = watch.refresh().await?;
         }
-        view
+        milena::Result::Ok(view)
     };
-    let view = timeout(LIMIT, complete_view).await.context("no metadata for all brokers")?;
+    let view = timeout(LIMIT, complete_view).await.context("no metadata for all brokers")??;
 
     let found: Vec<_> =
         view.cluster.nodes().map(|node| (node.host.to_string(), node.port)).collect();

@@ -12,6 +12,7 @@ use milena_core::metadata::MetadataError;
 use milena_core::metrics::SensorId;
 use milena_core::requests::OffsetAndMetadata;
 use milena_metrics::Metrics;
+use milena_protocol::MAX_STRING;
 
 use crate::clock::Clock;
 use crate::consumer::records::{ConsumerRecord, HandledPosition};
@@ -118,6 +119,11 @@ impl GroupControl {
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
         for (partition, committed) in &offsets {
             check_start(partition, StartAt::Offset(committed.offset))?;
+            // The commits that wait together share a request, which this text would fail.
+            if committed.metadata.len() > MAX_STRING {
+                let what = format!("the metadata of the offset has more than {MAX_STRING} bytes");
+                return Err(Error::misuse(partition, &what));
+            }
         }
 
         self.commit_scope(CommitScope::Offsets(offsets)).await

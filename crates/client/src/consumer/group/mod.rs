@@ -19,6 +19,7 @@ use milena_core::consumer::group::{
     GroupEvent, GroupHandle, GroupMembershipOperation, GroupProtocol, TopicFilter, TopicSelection,
 };
 use milena_core::consumer::{FetchedBatches, OffsetAndTimestamp, StartAt};
+use milena_core::metadata::check_topic_name;
 use milena_metrics::Metrics;
 pub use partitions::{PartitionReader, Partitions};
 use rebalance_listener::Callbacks;
@@ -123,8 +124,8 @@ impl GroupConsumer {
     /// topic that leaves the subscription and returns continues at the group's commit.
     ///
     /// # Errors
-    /// A name is empty, or the consumer has a pattern or assigned partitions. The subscription does
-    /// not change.
+    /// A name is empty or far too long, or the consumer has a pattern or assigned partitions. The
+    /// subscription does not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         self.control.clock.process.check()?;
 
@@ -137,6 +138,7 @@ impl GroupConsumer {
         if names.iter().any(|name| name.trim().is_empty()) {
             return Err(refused("cannot subscribe: the name of a topic is empty"));
         }
+        names.iter().try_for_each(|name| check_topic_name(name))?;
 
         self.select(TopicSelection::Names(names.into_iter().collect()), PartitionSource::Names)
     }

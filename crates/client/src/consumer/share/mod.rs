@@ -13,6 +13,7 @@ use milena_core::cluster::TopicPartition;
 use milena_core::consumer::share::{
     AcknowledgementMode, AcquireMode, ShareConfig, ShareEngine, ShareHandle,
 };
+use milena_core::metadata::check_topic_name;
 use milena_core::metadata::{AuthenticationWatch, MetadataError};
 use milena_metrics::Metrics;
 pub use record::ShareRecord;
@@ -111,6 +112,7 @@ impl ShareConsumer {
                 "cannot subscribe: the name of a topic is empty",
             ));
         }
+        names.iter().try_for_each(|name| check_topic_name(name))?;
 
         self.control.handle.subscribe(names);
         Ok(())

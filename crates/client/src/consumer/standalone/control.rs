@@ -3,19 +3,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use milena_core::cluster::{PartitionInfo, TopicPartition};
 use milena_core::consumer::{ConsumerHandle, OffsetAndTimestamp, Offsets, PendingOffsets, StartAt};
-use milena_core::metadata::{MetadataError, MetadataWait};
+use milena_core::metadata::{MetadataWait, check_topic_name};
 use milena_metrics::Metrics;
-use milena_protocol::ErrorCode;
 
 use super::check_start_without_group;
 use crate::clock::Clock;
 use crate::error::{Error, Result};
-use crate::metadata::unless_login_fails;
+use crate::metadata::{unless_login_fails, wait_for_topic};
 use crate::meters::Meter;
 
 /// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method
@@ -114,34 +112,9 @@ impl ConsumerControl {
     pub(crate) async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
         self.clock.process.check()?;
 
-        let clock = &self.clock;
-        let metadata = self.handle.metadata();
-        let deadline = clock.now() + self.timeout;
-        let mut wait = MetadataWait::new(topic, None, deadline);
-        let version_before_call = metadata.view().version;
-
-        loop {
-            let changed = metadata.listen();
-            let outcome = wait.poll(metadata, clock.now());
-            let view = metadata.view_full();
-            if let Poll::Ready(outcome) = outcome {
-                outcome.map_err(|error| Error::of_metadata(&error, &view))?;
-                let partitions = view.cluster.topic(topic).map(|topic| topic.partitions.clone());
-                return Ok(partitions.unwrap_or_default());
-            }
-
-            // Like Kafka's consumer, fail at once if the topic does not exist. But trust only a
-            // response that has arrived during this call, because the topic may have been created
-            // after an older one.
-            let is_fresh = view.version > version_before_call;
-            let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-            if is_fresh && view.topic_errors.get(topic) == Some(&code) {
-                let topic = topic.into();
-                return Err(Error::of_metadata(&MetadataError::Topic { topic, code }, &view));
-            }
-
-            let _ = self.handle.client().until(deadline, changed).await;
-        }
+        let is_in_use = self.handle.has_partition_of(topic);
+        let wait = MetadataWait::for_lookup(topic, is_in_use, self.clock.now() + self.timeout);
+        Ok(wait_for_topic(self.handle.client(), &self.clock, wait).await?.partitions.clone())
     }
 
     pub(crate) async fn offsets_for(
@@ -150,6 +123,7 @@ impl ConsumerControl {
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         self.clock.process.check()?;
         let starts: BTreeMap<_, _> = starts.into_iter().collect();
+        starts.keys().try_for_each(|partition| check_topic_name(&partition.topic))?;
         if let Some((partition, _)) = starts.iter().find(|(_, start)| **start == StartAt::Committed)
         {
             return Err(Error::misuse(
@@ -169,6 +143,7 @@ impl ConsumerControl {
     ) -> Result<BTreeMap<TopicPartition, OffsetAndTimestamp>> {
         self.clock.process.check()?;
         let times: BTreeMap<_, _> = times.into_iter().collect();
+        times.keys().try_for_each(|partition| check_topic_name(&partition.topic))?;
         if let Some((partition, millis)) = times.iter().find(|(_, millis)| **millis < 0) {
             return Err(Error::misuse(partition, &format!("the timestamp {millis} is negative")));
         }

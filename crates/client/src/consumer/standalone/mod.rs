@@ -15,6 +15,7 @@ use milena_core::cluster::{PartitionInfo, TopicPartition};
 use milena_core::consumer::{
     ConsumerConfig, ConsumerEngine, IsolationLevel, OffsetAndTimestamp, OffsetReset, StartAt,
 };
+use milena_core::metadata::check_topic_name;
 use milena_core::metadata::{AuthenticationWatch, MetadataError};
 use milena_metrics::Metrics;
 pub use stream::ConsumerStream;
@@ -184,6 +185,9 @@ impl Consumer {
 
     /// Returns the partitions of a topic, sorted by id. Dropping the future has no effect.
     ///
+    /// Like Kafka's consumer, it asks a broker each time, unless it reads a partition of this
+    /// topic. Then the answer comes from its metadata, and can be metadata.max.age.ms old.
+    ///
     /// # Errors
     /// There is no such topic ([`ErrorKind::UnknownTopic`]), or no broker answers within
     /// default.api.timeout.ms.
@@ -316,6 +320,8 @@ impl Drop for Consumer {
 
 /// Refuses a negative partition or offset.
 pub(crate) fn check_start(partition: &TopicPartition, start: StartAt) -> Result<()> {
+    check_topic_name(&partition.topic)?;
+
     let what = match start {
         _ if partition.partition < 0 => "the partition is negative".to_owned(),
         StartAt::Offset(offset) if offset < 0 => format!("the offset {offset} is negative"),

@@ -151,6 +151,10 @@ impl FetchBuffer {
         })
     }
 
+    pub(in crate::consumer) fn has_partition_of(&self, topic: &str) -> bool {
+        self.with(|state| state.partitions.keys().any(|partition| *partition.topic == *topic))
+    }
+
     /// Returns the paused partitions.
     pub(in crate::consumer) fn paused(&self) -> Vec<TopicPartition> {
         self.partitions_with(|buffered| buffered.is_paused)

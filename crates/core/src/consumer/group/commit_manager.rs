@@ -227,7 +227,7 @@ impl CommitManager {
         handled.retain(|PartitionPosition { partition, topic_id, .. }| {
             !is_recreated(partition, *topic_id, metadata)
                 && !metadata.may_be_recreated(&partition.topic)
-                && metadata.missing_topic_answered_at(&partition.topic).is_none()
+                && !metadata.is_topic_missing(&partition.topic)
         });
         to_commit(handled)
     }

@@ -9,9 +9,9 @@ use milena_protocol::ErrorCode;
 use super::group_channel::GroupChannel;
 use super::{GroupConfig, GroupProtocol, TopicSelection};
 use crate::consumer::errors;
-use crate::consumer::missing_topics::{MissingTopics, TopicIdCheck, refused_topics};
+use crate::consumer::missing_topics::{MissingTopics, TopicIdCheck};
 use crate::consumer::processing::TopicPresence;
-use crate::metadata::{Metadata, MetadataTopics, RefreshReason};
+use crate::metadata::{Metadata, MetadataTopics, RefreshReason, RequestMark};
 use crate::time::Instant;
 
 /// Follows the subscription and the metadata, and reports topics that cannot be read.
@@ -25,8 +25,8 @@ pub(super) struct SubscribedTopics {
     /// The metadata version that `names` is based on. None until the metadata is new enough for
     /// `selection`.
     resolved_for: Option<u64>,
-    /// The metadata version when the subscription changed.
-    selected_in: u64,
+    /// When the subscription changed. Responses to earlier requests say nothing about it.
+    selected_at: RequestMark,
     /// When to mark the topics as used. The metadata drops topics that were not used for
     /// metadata.max.idle.ms.
     touch_at: Instant,
@@ -47,7 +47,7 @@ impl SubscribedTopics {
             selection: None,
             names: BTreeSet::new(),
             resolved_for: None,
-            selected_in: 0,
+            selected_at: RequestMark::default(),
             touch_at: Instant::ORIGIN,
             missing: MissingTopics::default(),
             presence: TopicPresence::Sufficient,
@@ -115,8 +115,9 @@ impl SubscribedTopics {
         let is_pattern = !matches!(selection, None | Some(TopicSelection::Names(_)));
         metadata.set_topics(if is_pattern { MetadataTopics::All } else { MetadataTopics::Wanted });
         if is_pattern {
-            self.selected_in = metadata.request_update(RefreshReason::Requested);
+            metadata.request_update(RefreshReason::Requested);
         }
+        self.selected_at = metadata.mark();
 
         self.presence = match selection {
             Some(TopicSelection::Names(_)) => TopicPresence::Unknown,
@@ -135,10 +136,8 @@ impl SubscribedTopics {
             TopicSelection::BrokerRegex(_) => Some(BTreeSet::new()),
             TopicSelection::Matching(filter) => {
                 // A Metadata request from before the subscription may have been in flight, and its
-                // response lacks most topics. So while an update is still requested, one new
-                // version is not enough.
-                let is_fresh =
-                    metadata.version() > self.selected_in + u64::from(metadata.update_requested());
+                // response lacks most topics.
+                let is_fresh = metadata.has_full_response_since(self.selected_at);
                 let cluster = metadata.cluster();
                 if !is_fresh || cluster.is_bootstrap() {
                     return None;
@@ -161,7 +160,9 @@ impl SubscribedTopics {
     fn update_presence(&mut self, metadata: &Metadata, now: Instant) {
         let Some(TopicSelection::Names(names)) = &self.selection else { return };
         let exists = |topic: &Arc<str>| metadata.cluster().topic(topic).is_some();
-        let is_missing = |topic: &Arc<str>| metadata.missing_topic_answered_at(topic).is_some();
+        let is_missing = |topic: &Arc<str>| {
+            metadata.missing_topic_answered_at(topic, self.selected_at).is_some()
+        };
         let were_missing = matches!(self.presence, TopicPresence::AllMissing { .. });
 
         if names.iter().any(exists) {
@@ -177,9 +178,11 @@ impl SubscribedTopics {
     /// has changed.
     fn report_errors(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         let reported = std::mem::take(&mut self.refused);
-        for (topic, code) in
-            refused_topics(metadata).filter(|(topic, _)| self.names.contains(*topic))
-        {
+        for (topic, code) in metadata.refused_topics() {
+            if !self.names.contains(topic) || !metadata.is_answered_since(topic, self.selected_at) {
+                continue;
+            }
+
             self.refused.insert(Arc::clone(topic));
             if !reported.contains(topic) {
                 self.channel.fail(errors::topic_refused(topic, code));
@@ -188,13 +191,12 @@ impl SubscribedTopics {
 
         // Request the refused topics again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
-        self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
+        self.names.iter().for_each(|topic| self.missing.check(topic, metadata, self.selected_at));
 
         // Report each missing topic only once. A poll returns errors before records, so an error
         // after every refresh could starve the other topics.
-        self.reported_missing.retain(|topic| {
-            self.names.contains(topic) && metadata.missing_topic_answered_at(topic).is_some()
-        });
+        self.reported_missing
+            .retain(|topic| self.names.contains(topic) && metadata.is_topic_missing(topic));
         for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata)
         {
             if self.reported_missing.insert(Arc::clone(&topic)) {

@@ -16,8 +16,9 @@ use crate::backoff::RetrySchedule;
 use crate::client::{Completion, RequestManager, Target, UnsentRequest};
 use crate::consumer::errors;
 use crate::consumer::group::is_temporary;
-use crate::consumer::missing_topics::{MissingTopics, TopicIdCheck, refused_topics};
+use crate::consumer::missing_topics::{MissingTopics, TopicIdCheck};
 use crate::error::Error;
+use crate::metadata::RequestMark;
 use crate::metrics::SensorId;
 use crate::network::{RequestFailure, RequestToken};
 use crate::time::Instant;
@@ -44,6 +45,8 @@ pub(super) struct ShareMembership {
     /// None outside of the group.
     epoch: Option<i32>,
     topics: Arc<BTreeSet<Arc<str>>>,
+    /// When `topics` changed. Responses to earlier metadata requests cannot refuse them.
+    subscribed_at: RequestMark,
     missing_topics: MissingTopics,
     topic_ids: TopicIdCheck,
     /// The version of the metadata whose topic errors were reported.
@@ -64,6 +67,7 @@ impl ShareMembership {
             coordinator: Target::group_coordinator(&config.group_id),
             epoch: None,
             topics: Arc::default(),
+            subscribed_at: RequestMark::default(),
             missing_topics: MissingTopics::default(),
             topic_ids: TopicIdCheck::default(),
             metadata_version: 0,
@@ -265,16 +269,18 @@ impl ShareMembership {
             turn.state.publish(|buffer| buffer.report(error));
         }
 
-        self.topics.iter().for_each(|topic| self.missing_topics.check(topic, metadata));
+        self.topics
+            .iter()
+            .for_each(|topic| self.missing_topics.check(topic, metadata, self.subscribed_at));
         let missing = self
             .missing_topics
             .take_expired(turn.state.config.consumer.missing_topic_timeout, metadata);
         let missing = missing.iter().map(|topic| (topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
-        for (topic, code) in missing
-            .chain(refused_topics(metadata))
-            .filter(|(topic, _)| self.topics.contains(*topic))
-        {
-            turn.state.publish(|buffer| buffer.report(errors::topic_refused(topic, code)));
+        for (topic, code) in missing.chain(metadata.refused_topics()) {
+            if self.topics.contains(topic) && metadata.is_answered_since(topic, self.subscribed_at)
+            {
+                turn.state.publish(|buffer| buffer.report(errors::topic_refused(topic, code)));
+            }
         }
     }
 }
@@ -313,6 +319,7 @@ impl RequestManager<ShareState> for ShareMembership {
 
         if self.topics != buffer.topics {
             self.topics = Arc::clone(&buffer.topics);
+            self.subscribed_at = turn.client.metadata.mark();
             self.heartbeat_at = turn.now;
             self.interval = FIRST_INTERVAL;
         }

@@ -184,10 +184,7 @@ impl Callers {
                 Answer::Offset(offsets.map(|offsets| offsets[&partition]))
             }
             Question::Refresh(client) => {
-                let watch = self.watch(client);
-                let version = watch.view().version;
-                watch.refresh();
-                let view = timeout(CALL_TIMEOUT, async { Ok(watch.changed(version).await) }).await;
+                let view = timeout(CALL_TIMEOUT, self.watch(client).refresh()).await;
                 Answer::View(view.map_err(|_| format!("stalled after a change: {call:?}"))?)
             }
         })
