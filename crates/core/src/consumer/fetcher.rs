@@ -17,7 +17,8 @@ use super::fetched_batches::SharedResponse;
 use super::missing_topics::MissingTopics;
 use super::offset_query::is_retriable_failure;
 use super::{
-    ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, ResetReason, errors,
+    ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, ResetReason,
+    TopicIdChange, errors,
 };
 use crate::client::{Completion, RequestManager, Turn};
 use crate::cluster::{Node, NodeId, PartitionInfo, TopicPartition};
@@ -162,8 +163,8 @@ impl Fetcher {
         self.placed.insert(partition, node);
     }
 
-    /// Resets the position (auto.offset.reset) if the topic was deleted and recreated, because the
-    /// position belongs to the old log.
+    /// Finds a new position if the topic was deleted and recreated, because the present one may
+    /// belong to the old log.
     fn leave_deleted_log(&self, partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         let Some(known) = turn.state.subscription.get(partition) else { return };
         let topic_id = known.wanted_topic_id(&partition.topic, turn.client.metadata.cluster());
@@ -171,18 +172,17 @@ impl Fetcher {
             turn.state.buffer.note_topic_id(known.id, partition, topic_id);
         }
 
-        let is_recreated = turn.state.subscription.update_topic_id(partition, topic_id);
-        if !is_recreated {
-            turn.poll_again |= turn.state.subscription.has_unpositioned();
-            return;
+        match turn.state.subscription.update_topic_id(partition, topic_id) {
+            TopicIdChange::Harmless => {}
+            TopicIdChange::StartDiscarded => turn.state.discard_start(partition),
+            TopicIdChange::PositionLost if self.config.reset_lookup().is_some() => {
+                turn.state.subscription.await_reset(partition, ResetReason::TopicRecreated);
+            }
+            TopicIdChange::PositionLost => {
+                turn.state.fail(partition, errors::topic_recreated(partition));
+            }
         }
-
-        if self.config.reset_lookup().is_some() {
-            turn.state.subscription.await_reset(partition, ResetReason::TopicRecreated);
-            turn.poll_again = true;
-        } else {
-            turn.state.fail(partition, errors::topic_recreated(partition));
-        }
+        turn.poll_again |= turn.state.subscription.has_unpositioned();
     }
 
     /// Sends a fetch to a broker if none is in flight and there is room for the response. Returns
@@ -528,7 +528,7 @@ fn handle_partition(
     if !data.error_code.is_ok() {
         return handle_partition_error(node, partition, position.offset, &data, endpoints, turn);
     }
-    turn.state.subscription.note_success(partition);
+    turn.state.subscription.note_fetched(partition);
 
     let (mut fetched, error) = FetchedBatches::read(partition.clone(), topic_id, position, data);
     fetched.set_response(shared);

@@ -52,7 +52,7 @@ use group::{GroupMetadata, MemberState};
 use offsets_manager::OffsetsManager;
 use partition_offsets::PartitionOffsets;
 use subscription_state::{
-    FetchId, FetchPosition, FetchStart, FetchState, ResetReason, SubscriptionState,
+    FetchId, FetchPosition, FetchStart, FetchState, ResetReason, SubscriptionState, TopicIdChange,
 };
 
 /// The maximum number of requests in flight to one broker: one fetch, and lookups of offsets.
@@ -85,6 +85,16 @@ impl ConsumerState {
             }
         }
         needs_committed
+    }
+
+    /// Takes back the position that the lookup of a start has given to the application's side, and
+    /// asks the group again if the start is its commit.
+    fn discard_start(&mut self, partition: &TopicPartition) {
+        let Some(known) = self.subscription.get(partition) else { return };
+        self.buffer.discard_start(known.id, partition, known.topic_id);
+        if known.state == FetchState::AwaitCommitted {
+            self.group.unpositioned.insert(partition.clone());
+        }
     }
 
     /// Continues a partition at a position that is valid for the leader of this epoch.

@@ -74,6 +74,11 @@ pub(super) enum LookupStep {
 }
 
 impl OffsetLookup {
+    /// Returns the lookup to make if the responses so far may be from another log.
+    pub(super) fn restarted(self) -> Self {
+        self
+    }
+
     /// The timestamp in the ListOffsets request. `now_millis` is the time since the Unix epoch.
     pub(super) fn timestamp(self, now_millis: i64) -> i64 {
         match self {

@@ -131,6 +131,17 @@ impl ResetReason {
     }
 }
 
+/// What a partition needs after its topic id was taken from the metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TopicIdChange {
+    /// Its position, or the lookup of that, is for this topic.
+    Harmless,
+    /// The topic was recreated before the first fetch, and the lookup of the start begins again.
+    StartDiscarded,
+    /// The position belongs to a deleted topic, so auto.offset.reset applies.
+    PositionLost,
+}
+
 /// A follower from which the consumer reads instead of the leader (KIP-392).
 #[derive(Clone, Copy, Debug)]
 struct ReadReplica {
@@ -159,6 +170,10 @@ pub(super) struct AssignedPartition {
     /// [`Uuid::ZERO`] if the partition is assigned by name.
     owned_topic_id: Uuid,
     pub(super) state: FetchState,
+    /// A start that must be looked up again if the topic's id changes. `None` once a fetch has
+    /// succeeded, and for the other kinds of starts. See
+    /// [`update_topic_id`](SubscriptionState::update_topic_id).
+    unconfirmed_start: Option<StartAt>,
     /// Set during all lookups of a reset. `position` is then still the old one.
     reset_reason: Option<ResetReason>,
     /// The position of the next fetch. The application may not have read that far.
@@ -191,6 +206,22 @@ impl AssignedPartition {
             cluster.topic_id(topic).unwrap_or(Uuid::ZERO)
         } else {
             self.owned_topic_id
+        }
+    }
+
+    /// Takes the position of a start, or begins to wait for it.
+    fn begin_at(&mut self, start: StartAt) {
+        if matches!(start, StartAt::Beginning | StartAt::Timestamp(_) | StartAt::Committed) {
+            self.unconfirmed_start = Some(start);
+        }
+
+        match start.first_step() {
+            _ if start == StartAt::Committed => {
+                self.state = FetchState::AwaitCommitted;
+                self.leader_epoch = None;
+            }
+            LookupStep::Found(offset) => self.position.offset = offset,
+            LookupStep::Ask(lookup) => self.state = FetchState::AwaitOffset(lookup),
         }
     }
 
@@ -256,6 +287,7 @@ impl SubscriptionState {
             topic_id: Uuid::ZERO,
             owned_topic_id,
             state: FetchState::Fetching,
+            unconfirmed_start: None,
             reset_reason: None,
             position: FetchPosition::new(0),
             leader_epoch: before.and_then(|before| before.leader_epoch),
@@ -268,14 +300,7 @@ impl SubscriptionState {
         };
 
         match start {
-            FetchStart::At(StartAt::Committed) => {
-                assigned.state = FetchState::AwaitCommitted;
-                assigned.leader_epoch = None;
-            }
-            FetchStart::At(start) => match start.first_step() {
-                LookupStep::Found(offset) => assigned.position.offset = offset,
-                LookupStep::Ask(lookup) => assigned.state = FetchState::AwaitOffset(lookup),
-            },
+            FetchStart::At(start) => assigned.begin_at(start),
             FetchStart::Resume(position, topic_id) => {
                 assigned.position = position;
                 assigned.topic_id = topic_id;
@@ -407,10 +432,18 @@ impl SubscriptionState {
         warnings.note_failure(&mut known.retry.streak, activity, partition, cause, now);
     }
 
-    /// Notes that a broker has answered for a partition without an error.
+    /// Notes that the coordinator has answered for a partition without an error.
     pub(super) fn note_success(&mut self, partition: &TopicPartition) {
         if let Some(known) = self.partitions.get_mut(partition) {
             known.retry.streak.end();
+        }
+    }
+
+    /// Notes that a fetch has succeeded. It named the topic's id, so the start is in that topic.
+    pub(super) fn note_fetched(&mut self, partition: &TopicPartition) {
+        if let Some(known) = self.partitions.get_mut(partition) {
+            known.retry.streak.end();
+            known.unconfirmed_start = None;
         }
     }
 
@@ -449,34 +482,72 @@ impl SubscriptionState {
         replica.is_some()
     }
 
-    /// Updates the topic id from the metadata. Returns true if the position must be reset, because
-    /// it belongs to a topic that was deleted and recreated. A partition that is still looking up
-    /// its start needs no reset.
-    pub(super) fn update_topic_id(&mut self, partition: &TopicPartition, topic_id: Uuid) -> bool {
-        let Some(known) = self.partitions.get_mut(partition) else { return false };
+    /// Updates the topic id from the metadata.
+    ///
+    /// ListOffsets names a topic without its id, and so does OffsetFetch before Kafka 4.2. So the
+    /// consumer cannot know which topic a start was looked up in, until a fetch by id succeeds.
+    /// Suppose that a topic is recreated and gets 10 records while the metadata still has the old
+    /// id, and that the application then seeks to the beginning. The answer, 0, is from the new
+    /// topic. If it counted as a position in the old one, the new id would apply auto.offset.reset,
+    /// and `latest` would skip all 10 records. But we cannot keep the answer either, because it may
+    /// as well be from the old topic. So such a start is looked up again (behaviour consumer_100).
+    ///
+    /// That holds for the starts that mean the same whenever they are looked up. `End`, `Tail` and
+    /// an explicit offset do not, so they count as positions in the topic of the old id.
+    pub(super) fn update_topic_id(
+        &mut self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+    ) -> TopicIdChange {
+        let Some(known) = self.partitions.get_mut(partition) else {
+            return TopicIdChange::Harmless;
+        };
         if topic_id.is_zero() || known.topic_id == topic_id {
-            return false;
+            return TopicIdChange::Harmless;
         }
 
-        let before = std::mem::replace(&mut known.topic_id, topic_id);
-        if before.is_zero() {
+        if known.topic_id.is_zero() {
+            known.topic_id = topic_id;
             // A leader epoch from an earlier assignment counts only if it is of the same topic.
             if known.assigned_topic_id != topic_id || known.leader_epoch.is_none() {
                 known.leader_epoch = known.position.offset_epoch;
             }
-            return false;
+            return TopicIdChange::Harmless;
         }
 
+        if let Some(start) = known.unconfirmed_start {
+            self.discard_start(partition, start, topic_id);
+            return TopicIdChange::StartDiscarded;
+        }
+
+        known.topic_id = topic_id;
         known.leader_epoch = None;
         known.position.offset_epoch = None;
         match known.state {
             // Restart the lookup, because the response in flight may be from the old log.
-            state @ FetchState::AwaitOffset(_) => {
-                self.set_state(partition, state);
-                false
+            FetchState::AwaitOffset(lookup) => {
+                self.set_state(partition, FetchState::AwaitOffset(lookup.restarted()));
+                TopicIdChange::Harmless
             }
-            state => state != FetchState::AwaitCommitted,
+            _ => TopicIdChange::PositionLost,
         }
+    }
+
+    /// Forgets what the lookup of a start has found, and begins it again in the topic with this id.
+    fn discard_start(&mut self, partition: &TopicPartition, start: StartAt, topic_id: Uuid) {
+        // If the group has no commit in the new topic, the warning names the one that is lost.
+        self.remember_position(partition);
+        let Some(known) = self.partitions.get_mut(partition) else { return };
+
+        known.topic_id = topic_id;
+        known.position = FetchPosition::new(0);
+        known.leader_epoch = None;
+        known.reset_reason = None;
+        known.is_reported = false;
+        known.begin_at(start);
+
+        let state = known.state;
+        self.set_state(partition, state);
     }
 
     /// Whether a lookup must start.

@@ -142,6 +142,22 @@ impl FetchBuffer {
         });
     }
 
+    /// Forgets the position of a partition, because its start is looked up again in the topic with
+    /// this id. No fetch has succeeded since that start, so the partition has no records.
+    pub(in crate::consumer) fn discard_start(
+        &self,
+        id: FetchId,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+    ) {
+        self.with(|state| {
+            let Some(buffered) = state.current(id, partition) else { return };
+            // The position may still wait in the queue, behind an error that was not polled yet.
+            buffered.unread.queue.retain(|item| item.batches().is_none());
+            buffered.offsets().topic_found(topic_id, None);
+        });
+    }
+
     /// Returns how many bytes the next fetch from `node` may have. `brokers` is the number of
     /// brokers that the consumer fetches from.
     ///

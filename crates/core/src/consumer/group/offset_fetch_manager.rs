@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_protocol::ErrorCode;
 use milena_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
+use milena_protocol::{ErrorCode, Uuid};
 
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
 use crate::backoff::RetrySchedule;
@@ -29,8 +29,16 @@ pub(super) struct CommittedCall {
 #[derive(Debug)]
 struct PositionLookup {
     token: RequestToken,
-    partitions: BTreeMap<TopicPartition, FetchId>,
+    partitions: BTreeMap<TopicPartition, RequestedStart>,
     topic_ids: TopicIds,
+}
+
+/// For which assignment or seek, and for which topic, a committed offset was requested.
+#[derive(Clone, Copy, Debug)]
+struct RequestedStart {
+    id: FetchId,
+    /// [`Uuid::ZERO`] if the topic's id was not known yet.
+    topic_id: Uuid,
 }
 
 /// Fetches the committed offsets of new partitions, and those that the application asks for.
@@ -75,23 +83,21 @@ impl OffsetFetchManager {
             .unpositioned
             .extract_if(.., |partition| !group.committing.contains(partition))
             .collect();
+        let cluster = turn.client.metadata.cluster();
         let mut partitions = BTreeMap::new();
         for partition in due {
             if let Some(known) = subscription.get(&partition)
                 && known.state == FetchState::AwaitCommitted
             {
-                partitions.insert(partition, known.id);
+                let topic_id = known.wanted_topic_id(&partition.topic, cluster);
+                partitions.insert(partition, RequestedStart { id: known.id, topic_id });
             }
         }
         if partitions.is_empty() {
             return;
         }
 
-        let cluster = turn.client.metadata.cluster();
-        let topics = partitions.keys().filter_map(|partition| {
-            let topic_id = subscription.get(partition)?.wanted_topic_id(&partition.topic, cluster);
-            Some((&partition.topic, topic_id))
-        });
+        let topics = partitions.iter().map(|(partition, start)| (&partition.topic, start.topic_id));
         let topic_ids = TopicIds::new(topics);
 
         // Only a KIP-848 coordinator checks the member id and epoch of this request.
@@ -122,11 +128,19 @@ impl OffsetFetchManager {
             committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code)
         });
 
-        for (partition, id) in lookup.partitions {
+        for (partition, requested) in lookup.partitions {
             // Ignore the offset if the partition has had a seek since the request, because the seek
             // has priority (behaviour field_38). Ignore it after a new assignment too, because
             // another member may have committed in between (behaviour field_31).
-            if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
+            let Some(known) = turn.state.subscription.get(&partition) else { continue };
+            if known.id != requested.id {
+                continue;
+            }
+
+            // The topic was recreated while the request was in flight, so the offset may be one of
+            // the deleted topic.
+            if !requested.topic_id.is_zero() && requested.topic_id != known.topic_id {
+                turn.state.group.unpositioned.insert(partition);
                 continue;
             }
 
