@@ -350,7 +350,9 @@ fn handle_error_code(
         return Some(Error::from_code(code));
     }
 
-    if code.is_invalid_metadata() {
+    // UNKNOWN_LEADER_EPOCH usually means that the broker has to catch up. But the request names no
+    // topic id, and the epochs of a recreated topic begin again at 0. Then only new metadata helps.
+    if code.is_invalid_metadata() || code == ErrorCode::UNKNOWN_LEADER_EPOCH {
         client.metadata.request_update(RefreshReason::Stale(code));
         if code == ErrorCode::NOT_LEADER_OR_FOLLOWER
             && let Some(node) = completion.node

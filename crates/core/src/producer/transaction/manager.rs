@@ -13,6 +13,7 @@ use super::state::{TransactionCalls, TransactionEnd, TransactionPhase as Phase, 
 use super::{TransactionError, TransactionFailure, TransactionHandle, TransactionOffsets};
 use crate::client::{Completion, RequestManager, Turn, UnsentRequest};
 use crate::config::ProducerConfig;
+use crate::metadata::RefreshReason;
 use crate::network::{
     Lane, NodeApiVersions, NodeId, NodeStateChange, RequestFailure, RequestToken, StateChange,
 };
@@ -439,6 +440,14 @@ impl TransactionManager {
         match request.effect_of(code, turn.state) {
             ErrorEffect::Retry => {
                 turn.client.note_coordinator_error(&request.target(settings), code);
+
+                // The topic may have returned with fewer partitions. The batch is not sent before
+                // its partition is added, so no produce response would show that.
+                let is_addition = matches!(request, TxnRequest::AddPartitions(_));
+                if is_addition && code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
+                    turn.client.metadata.request_update(RefreshReason::Stale(code));
+                }
+
                 let is_busy = code == ErrorCode::CONCURRENT_TRANSACTIONS
                     && self.failed.count < CONCURRENT_RETRIES;
                 self.retry(is_busy.then_some(CONCURRENT_BACKOFF), failure.text, turn);
