@@ -120,12 +120,15 @@ async fn plan(
         let specs: Vec<_> = partitions.iter().map(|partition| (partition.clone(), spec)).collect();
         call.admin.list_offsets(specs).timeout(call.timeout())
     };
+    let starts = list(OffsetSpec::Earliest).await?.all()?;
+    let ends = list(OffsetSpec::Latest).await?.all()?;
+
+    // A time without a record leads to the end, so the end must be the older answer. Otherwise the
+    // group would skip the records that arrive between the two requests.
     let at_time = match target {
         ResetTarget::Timestamp(millis) => list(OffsetSpec::AtTimestamp(millis)).await?.all()?,
         _ => vec![None; partitions.len()],
     };
-    let starts = list(OffsetSpec::Earliest).await?.all()?;
-    let ends = list(OffsetSpec::Latest).await?.all()?;
 
     let mut changes = Vec::new();
     for (index, partition) in partitions.into_iter().enumerate() {

@@ -52,7 +52,7 @@ impl ConsumerHandle {
         &self.client
     }
 
-    /// Looks up the offsets for these start positions, with one or two requests to each leader.
+    /// Looks up the offsets for these start positions, with up to three requests to each leader.
     /// Returns all offsets by `deadline`, or an error.
     pub fn find_offsets(
         &self,

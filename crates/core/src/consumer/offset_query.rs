@@ -45,6 +45,8 @@ pub(super) struct FoundOffset {
     pub(super) offset_epoch: Option<i32>,
     /// The leader epoch in the request.
     pub(super) leader_epoch: Option<i32>,
+    /// The timestamp in the request, if that was a ListOffsets.
+    pub(super) requested_timestamp: i64,
 }
 
 impl FoundOffset {
@@ -225,7 +227,10 @@ impl OffsetQuery {
             let error = match responses.as_ref().map(|responses| responses.get(partition).copied())
             {
                 Ok(Some(Ok(found))) => {
-                    let response = FoundOffset { leader_epoch: asked.leader_epoch, ..found };
+                    let mut response = FoundOffset { leader_epoch: asked.leader_epoch, ..found };
+                    if let OffsetTarget::Timestamp(timestamp) = queried.question {
+                        response.requested_timestamp = timestamp;
+                    }
                     ended.push(with(QueryOutcome::Ended(Ok(response))));
                     continue;
                 }
@@ -420,7 +425,7 @@ fn decode(
                         offset: Some(found.offset),
                         timestamp: Some(found.timestamp),
                         offset_epoch: found.leader_epoch,
-                        leader_epoch: None,
+                        ..FoundOffset::default()
                     }),
                     Ok(None) => Ok(FoundOffset::default()),
                     Err(code) => Err(code),

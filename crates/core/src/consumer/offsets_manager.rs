@@ -343,7 +343,8 @@ impl WaitingCall {
         if let Some(lookup) = self.lookups.remove(&partition)
             && (response.offset.is_some() || self.falls_back_to_end)
         {
-            self.take_step(partition, lookup.next_step(response.offset), response, asked);
+            let step = lookup.next_step(response.requested_timestamp, response.offset);
+            self.take_step(partition, step, response, asked);
         }
     }
 
@@ -417,7 +418,7 @@ fn take_position(
         }
     };
 
-    let offset = match lookup.next_step(response.offset) {
+    let offset = match lookup.next_step(response.requested_timestamp, response.offset) {
         LookupStep::Found(offset) => offset,
         LookupStep::Ask(lookup) => {
             return state.subscription.set_state(partition, FetchState::AwaitOffset(lookup));
