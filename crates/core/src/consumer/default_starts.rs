@@ -5,6 +5,9 @@
 //! down for more than the seven days of offsets.retention.minutes. Its group then has no offsets,
 //! starts at the end, and skips everything that was written meanwhile. A user who has set `latest`
 //! wants that, but a user who has set nothing probably does not know about it.
+//!
+//! The same happens to a running group when its topic grows. The producers may write to the new
+//! partition before the group learns of it, and the group has no offset there.
 
 use std::collections::BTreeMap;
 
@@ -60,9 +63,9 @@ impl DefaultStarts {
         warnings.warn_of_reset(&format!(
             "group `{group}` has no committed offset for {first}{others}, so it starts at the end \
              and skips up to {records} records, because auto.offset.reset is `latest` by default. \
-             The group is new, or its offsets have expired. To read these records, stop the group \
-             and reset its offsets. Set auto.offset.reset to choose the start yourself, which \
-             also ends this warning"
+             The group is new, the partition was added to its topic, or the group's offsets have \
+             expired. To read these records, stop the group and reset its offsets. Set \
+             auto.offset.reset to choose the start yourself, which also ends this warning"
         ));
     }
 }
