@@ -44,7 +44,7 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                 verdict.judge(Check::FailureReasons, excuse, violation);
             }
             if let Some(conditions) = conditions
-                && !is_self_inflicted(conditions, sent, failure)
+                && !is_self_inflicted(history, conditions, sent, failure)
             {
                 kind = failed.avoidable_kind(conditions);
                 excuse = kind.and_then(|_| failed.excuse(conditions.machine));
@@ -250,7 +250,12 @@ impl FailedRecord<'_> {
 }
 
 /// Whether the record itself or the program is the reason of the failure.
-fn is_self_inflicted(conditions: &Conditions<'_>, sent: &Sent, failure: &Failure) -> bool {
+fn is_self_inflicted(
+    history: &History,
+    conditions: &Conditions<'_>,
+    sent: &Sent,
+    failure: &Failure,
+) -> bool {
     let promises = &conditions.machine.promises;
     let content = &sent.content;
     // The valid records of a refused batch fail too if they cannot be sent again.
@@ -273,7 +278,12 @@ fn is_self_inflicted(conditions: &Conditions<'_>, sent: &Sent, failure: &Failure
                 || content.timestamp.is_some()
                 || is_batch_mate
         }
-        (ErrorKind::UnknownPartition, _) => sent.partition.is_some(),
+        // A partition that exists may be refused only by `try_send`, and only if it was added. While
+        // faults keep brokers from learning of it, `avoidable_kind` demands nothing anyway.
+        (ErrorKind::UnknownPartition, _) => sent.partition.is_some_and(|partition| {
+            let is_added = history.cluster.added_partitions.contains(&partition);
+            !(0..sent.existing_partitions).contains(&partition) || (sent.is_try && is_added)
+        }),
         (ErrorKind::Closed, _) => {
             sent.queued.is_none_or(|queued| queued.client + 1 < conditions.machine.clients)
         }

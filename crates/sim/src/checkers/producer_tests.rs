@@ -120,6 +120,20 @@ fn forget_at_offset(history: &mut History, offset: i64) {
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).forgotten_producers[0].offset = offset;
 }
 
+/// `send` refuses the last record's partition, 1, without any fault. The topic has this many.
+fn refuse_partition(history: &mut History, existing_partitions: i32) {
+    machine(history).world.has_faults = false;
+    fail_last(history, 3, false);
+    let sent = last(history);
+    sent.partition = Some(1);
+    sent.existing_partitions = existing_partitions;
+    sent.queued = None;
+    sent.attempts.clear();
+    if let Some((_, Outcome::Failed(failure))) = &mut sent.outcome {
+        failure.kind = ErrorKind::UnknownPartition;
+    }
+}
+
 fn use_acks_1(history: &mut History) {
     let promises = &mut machine(history).promises;
     promises.acks = 1;
@@ -168,6 +182,8 @@ fn checkers_of_producers_find_exactly_the_error() {
     let cases: &[Case] = &[
         (ALL, |_| {}, ""),
         (&[0, 1], |_| {}, "lost"),
+        (&[0, 1], |history| refuse_partition(history, 1), ""),
+        (&[0, 1], |history| refuse_partition(history, 2), "failed without a fault"),
         (&[0, 1], use_acks_1, ""),
         (&[0, 1], use_acks_1_without_faults, "lost"),
         (&[0, 1, 2, 2], |_| {}, "twice"),

@@ -14,6 +14,10 @@ pub struct Sent {
     pub at: Duration,
     /// The partition that the program or its partitioner has selected.
     pub partition: Option<i32>,
+    /// The number of partitions that the topic really had when the call began.
+    pub existing_partitions: i32,
+    /// Whether the call was `try_send`, which decides by the metadata that the producer has.
+    pub is_try: bool,
     /// What the record contains.
     pub content: Content,
     /// `None` if the call has failed or was dropped.

@@ -98,11 +98,16 @@ pub(crate) async fn recreate(sim: &Sim, rng: &mut SimRng, until: Instant) {
     create(sim, TOPIC, partitions, &sim.plan.cluster.topic_settings, until).await;
 }
 
-/// Adds a partition to the topic, if the plan allows another one.
-pub(crate) async fn add_partition(sim: &Sim) {
+/// The number of partitions that the topic has according to the controller. 0 if it is deleted.
+pub(crate) fn partition_count(sim: &Sim) -> i32 {
     let count =
         sim.registry.cluster_state().topics.get(TOPIC).map_or(0, |topic| topic.partitions.len());
-    let count = i32::try_from(count + 1).unwrap_or(i32::MAX);
+    i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+/// Adds a partition to the topic, if the plan allows another one.
+pub(crate) async fn add_partition(sim: &Sim) {
+    let count = partition_count(sim) + 1;
     if count > sim.plan.partitions_max {
         return sleep(CALL_INTERVAL).await;
     }

@@ -7,6 +7,7 @@ use super::recorder::ProducerRecorder;
 use crate::choices::spread;
 use crate::history::{Content, RecordId, Sent, content_hash};
 use crate::memory::AccountGuard;
+use crate::operator::topics;
 use crate::plan::{Placement, TOPIC};
 use crate::rng::SimRng;
 use crate::sim::client_clock_ms;
@@ -43,6 +44,7 @@ impl Draft {
         let sent = Sent {
             at: recorder.sim.now(),
             partition,
+            existing_partitions: topics::partition_count(&recorder.sim),
             content: Content {
                 size: [key, value].into_iter().flatten().map(<[u8]>::len).sum(),
                 has_key: key.is_some(),
@@ -84,11 +86,13 @@ impl RecordSource {
         Draft { id, key: Some(key), value: Some(value), headers: &[], partition, timestamp: None }
     }
 
-    /// A record for a topic with this number of partitions. It is plain unless `is_varied`.
-    pub(super) fn next(&mut self, partitions: usize, is_varied: bool) -> Draft {
+    /// A record that is plain unless `is_varied`. If it names a partition, that is one which the
+    /// topic really has, even if the producer does not know it yet.
+    pub(super) fn next(&mut self, is_varied: bool) -> Draft {
         let _uncharged = AccountGuard::to_nobody();
         let plan = std::sync::Arc::clone(&self.recorder.plan);
-        let partition = i32::try_from(self.rng.index(partitions)).ok();
+        let partitions = topics::partition_count(&self.recorder.sim).unsigned_abs();
+        let partition = i32::try_from(self.rng.below(partitions.into())).ok();
         let mut draft = self.plain(partition.filter(|_| plan.placement == Placement::Named));
         if !is_varied {
             return draft;

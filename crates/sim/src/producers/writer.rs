@@ -94,11 +94,9 @@ impl Writer {
 
     async fn send_burst(&mut self, count: u64, is_wild: bool) {
         let plan = Arc::clone(&self.session.recorder.plan);
-        let view = self.producer.metadata().view();
-        let partitions = view.cluster.topic(TOPIC).map_or(1, |topic| topic.partitions.len());
         let mut drafts = {
             let _uncharged = AccountGuard::to_nobody();
-            Vec::from_iter((0..count).map(|_| self.records.next(partitions, is_wild)))
+            Vec::from_iter((0..count).map(|_| self.records.next(is_wild)))
         };
         let style =
             if plan.style == SendStyle::Mixed { self.rng.pick(&STYLES) } else { plan.style };
@@ -166,6 +164,7 @@ impl Writer {
     async fn send(&self, draft: &Draft, is_try: bool) -> Result<Delivery> {
         let recorder = &self.session.recorder;
         let record = draft.begin(recorder);
+        recorder.update_record(draft.id, |sent| sent.is_try = is_try);
         let from = recorder.sim.now();
         let result =
             if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
