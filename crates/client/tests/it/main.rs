@@ -1,6 +1,7 @@
 //! The clients with embedded brokers and real sockets.
 
 mod arguments;
+mod changed_cluster;
 mod doctor;
 mod embedded_cluster;
 mod end_to_end;

@@ -17,6 +17,7 @@ mod idempotence;
 mod long_polls;
 mod many_partitions;
 mod metadata;
+mod metadata_answers;
 mod misrouted;
 mod producer;
 mod producer_chaos;

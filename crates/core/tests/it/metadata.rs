@@ -609,12 +609,12 @@ fn metadata_13_partition_out_of_range_refreshes_then_fails() {
     client.harness.peer.requests.clear();
     let (outcome, took) = client.wait("t", Some(2), secs(60));
     let error = outcome.expect_err("there are two");
-    assert_eq!(took, ms(1), "one question, and its answer");
+    assert!(took < ms(300), "two questions, with a backoff between them: {took:?}");
     let text = error.to_string();
     assert!(text.contains("partition 2") && text.contains("[0, 2)"), "{text}");
     assert_eq!(
         client.harness.peer.asked(ApiKey::Metadata).iter().map(names).collect::<Vec<_>>(),
-        [vec!["t"]]
+        [["t"], ["t"]]
     );
     // The refresh was necessary, because partitions may have been added.
     client.harness.peer.cluster.create("t", &[1, 1, 1]);

@@ -96,6 +96,15 @@ fn each_kind_of_world_passes() {
     }
 }
 
+/// Each half of the seeds has its own request versions, because some defects show only in one.
+#[test]
+fn calls_follow_a_cluster_that_is_changed_on_purpose() {
+    for seed in 0..4 {
+        passes(seed, &["world=changed-cluster", "kafka-3.9"], &[]);
+        passes(seed + 4, &["world=changed-cluster"], &["kafka-3.9"]);
+    }
+}
+
 /// The states are the seven requests of members, and loading.
 #[test]
 fn groups_survive_their_coordinator_in_every_state() {

@@ -8,6 +8,7 @@ mod legacy_records;
 mod main_job;
 mod older;
 mod records;
+mod recreated_topics;
 mod restarts;
 mod side_by_side;
 

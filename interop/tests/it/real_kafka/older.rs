@@ -10,7 +10,7 @@ use milena::{Admin, Consumer, ErrorKind, Producer, Record, TopicPartition};
 use milena_interop::{RealKafka, milena};
 use tokio::time::timeout;
 
-use super::values;
+use super::{recreated_topics, values};
 use crate::support::{CODECS, LIMIT, create_topic, read_topic};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,6 +40,11 @@ async fn clients_work_with_an_older_kafka() -> Result<()> {
     calls_work_or_name_a_later_release(&kafka, &admin, topic).await?;
     admin.delete_topics([topic]).await?.all()?;
     admin.close().await;
+
+    // Before Kafka 3.1, a consumer cannot tell a recreated topic from the deleted one by a fetch.
+    if !kafka.is_before("3.1") {
+        Box::pin(recreated_topics::run_cases(&bootstrap)).await?;
+    }
     Ok(())
 }
 
