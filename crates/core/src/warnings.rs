@@ -189,6 +189,8 @@ pub struct Warnings {
     activities: BTreeMap<Activity, FailingWork>,
     failing_read: Option<FailingRead>,
     lost_memberships: LostMemberships,
+    /// The earliest time of the next warning about a shared producer id.
+    shared_id_warning_at: Instant,
     pub(crate) observer: ObserverSlot,
 }
 
@@ -360,6 +362,22 @@ impl Warnings {
 
         tracing::warn!(group, %code, times = lost.count, "the membership is lost; joining again");
         *lost = LostMemberships { count: 0, next_warning_at: now + WARNING_INTERVAL };
+    }
+
+    /// Warns that a producer has given up its id after INVALID_PRODUCER_EPOCH, at most once a
+    /// minute.
+    pub(crate) fn note_shared_producer_id(&mut self, id: i64, now: Instant) {
+        if now < self.shared_id_warning_at {
+            return tracing::info!(id, "requesting a new producer id again");
+        }
+
+        self.shared_id_warning_at = now + WARNING_INTERVAL;
+        tracing::warn!(
+            id,
+            "requesting a new producer id after INVALID_PRODUCER_EPOCH: another producer probably \
+             has the same id, because the cluster was wiped and has kept its cluster id. If so, \
+             restart all producers from before the wipe, or acknowledged records can be lost"
+        );
     }
 
     /// Warns that the position in a partition has moved, although the application did not seek.

@@ -47,6 +47,10 @@ use milena_protocol::ErrorCode;
 
 use super::policy::{CONCURRENT_RETRIES, Guarantee, Policy};
 
+/// A batch fails when it gets INVALID_PRODUCER_EPOCH this often. Each of these attempts had another
+/// producer id, so a further one is unlikely to help.
+const FENCED_ATTEMPTS_MAX: u32 = 3;
+
 /// What the attempts that have ended say about a batch and its partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchState {
@@ -123,9 +127,8 @@ pub(crate) struct BatchContext {
     /// Whether an earlier batch of the same sequence is in flight, or will be sent again with its
     /// present sequence numbers.
     pub(crate) follows_pending_batch: bool,
-    /// Whether the batch has an older epoch than the producer, because another partition has
-    /// started a new one.
-    pub(crate) has_old_epoch: bool,
+    /// The attempts that have ended with INVALID_PRODUCER_EPOCH, including this one.
+    pub(crate) fenced_attempts: u32,
 }
 
 /// Whether a batch can be split, and whether Java's producer would have built it.
@@ -151,7 +154,8 @@ pub(crate) enum Action {
     /// Like `Retry`, and meanwhile it asks other brokers who the leader is.
     ConfirmLeader,
     /// The producer gives up the partition's sequence. When no batch is in flight or in doubt any
-    /// more, the waiting ones get new sequence numbers in the next epoch (KIP-360).
+    /// more, the waiting ones get new sequence numbers in the next epoch (KIP-360), or with the
+    /// next producer id.
     StartNewEpoch,
     /// The producer replaces the batch by smaller ones, which share its sequence numbers and
     /// inherit its new state.
@@ -249,7 +253,7 @@ fn after_error(
     circumstances: BatchContext,
     policy: Policy,
 ) -> (BatchState, Action) {
-    let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
+    let BatchContext { attempts, size, fenced_attempts, .. } = circumstances;
     let guarantee = policy.guarantee;
     let has_retries = attempts <= policy.retries;
 
@@ -274,11 +278,13 @@ fn after_error(
         {
             after_sequence_error(state, error, circumstances, guarantee)
         }
-        // The producer has a newer epoch, which the leader will accept. But the leader rejects an
-        // old epoch before it checks for duplicates, so a batch that may already be written has to
-        // fail.
+        // The producer gives up its id (see `may_share_id`), and the leader will accept the next
+        // one. But the leader rejects an old epoch before it checks for duplicates, so a batch that
+        // may already be written has to fail.
         ErrorCode::INVALID_PRODUCER_EPOCH
-            if guarantee == Guarantee::Idempotent && has_old_epoch && !state.is_in_doubt() =>
+            if guarantee == Guarantee::Idempotent
+                && fenced_attempts < FENCED_ATTEMPTS_MAX
+                && !state.is_in_doubt() =>
         {
             (state, Action::StartNewEpoch)
         }
@@ -376,6 +382,22 @@ fn after_sequence_error(
     // delayed requests with that batch and this one can still arrive before the new epoch does.
     // This batch is then written twice.
     (state.without_doubt(), Action::StartNewEpoch)
+}
+
+/// Whether this error for a batch means that another producer may have the batch's producer id.
+/// The producer must then give up that id, whatever becomes of the batch (behaviour
+/// idempotence_66).
+///
+/// A cluster that was wiped, but has kept its cluster id, assigns producer ids from 0 again.
+/// Suppose that A from before the wipe and B from after it both have the id 0, and that A has moved
+/// on to epoch 1, so that the leader refuses B's epoch 0. If B just raised its epoch, both would
+/// count from 0 in epoch 1, and the leader would acknowledge the batches of one as duplicates of
+/// the other's, without writing them.
+///
+/// The error can also concern a former epoch of the producer itself. It cannot tell these cases
+/// apart, and an unnecessary new id costs only a backoff and a request.
+pub(crate) fn may_share_id(code: ErrorCode, policy: Policy) -> bool {
+    code == ErrorCode::INVALID_PRODUCER_EPOCH && policy.guarantee == Guarantee::Idempotent
 }
 
 /// Whether brokers return this error only before they append the batch.

@@ -59,6 +59,10 @@ impl RequestManager<ProducerState> for IdempotenceManager {
     fn poll(&mut self, turn: &mut Turn<'_, ProducerState>) -> Instant {
         let needs_identity = turn.state.identity().is_none() && turn.state.fatal().is_none();
         if needs_identity && self.request.is_none() {
+            if turn.now < turn.state.id_requests.next_at {
+                return turn.state.id_requests.next_at;
+            }
+
             // The broker ignores the timeout without a transactional id, but it must be valid.
             let request = InitProducerIdRequest {
                 transactional_id: None,

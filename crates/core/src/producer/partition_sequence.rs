@@ -175,7 +175,8 @@ impl PartitionSequence {
         batch.complete(failure);
     }
 
-    /// Marks the current sequence as unusable, because it has a gap or the partition was recreated.
+    /// Marks the current sequence as unusable, because it has a gap, the partition was recreated,
+    /// or the producer has given up its id.
     pub(crate) fn invalidate(&mut self) {
         if self.identity.is_some() {
             self.unresolved = Some(NEVER_ACKNOWLEDGED);

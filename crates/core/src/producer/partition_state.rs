@@ -298,6 +298,14 @@ impl PartitionState {
         }
     }
 
+    /// Ends the sequence of a producer that has given up its id. The batches in doubt keep that id,
+    /// because the leader recognises a duplicate only by it. The others wait for their results, and
+    /// then get the new id.
+    pub(crate) fn leave_producer_id(&mut self, policy: Policy, state: &mut ProducerState) {
+        self.sequence.invalidate();
+        self.resolve(policy, state);
+    }
+
     /// Starts a new sequence if necessary, and if no batch with an unknown result is in flight.
     /// With transactions, only the coordinator raises the epoch.
     pub(crate) fn resolve(&mut self, policy: Policy, state: &mut ProducerState) {

@@ -10,7 +10,7 @@ use milena_protocol::messages::PartitionProduceResponse;
 
 use super::ProduceError;
 use super::batch_state::{
-    Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError,
+    Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError, may_share_id,
 };
 use super::buffer_pool::BufferPool;
 use super::completion::{Outcome, RefusedRecord};
@@ -102,6 +102,13 @@ impl PartitionState {
         // copy out of the next transaction (behaviour transactions_22).
         context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
 
+        if result.code().is_some_and(|code| may_share_id(code, context.policy))
+            && let Some(sequence) = batch.sequence
+        {
+            batch.fenced_attempts += 1;
+            context.state.give_up_id(sequence.identity.id, context.backoff, context.now);
+        }
+
         let event =
             BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
         let action = batch.apply(event, context.policy);
@@ -109,6 +116,7 @@ impl PartitionState {
 
         match action {
             Action::Complete => {
+                context.state.id_requests.failures = 0;
                 self.acknowledge(&batch, result.for_records(&batch, action), node, context.now);
             }
             Action::Retry | Action::ConfirmLeader => {
@@ -166,8 +174,7 @@ impl PartitionState {
             size,
             has_expired: batch.is_complete(),
             follows_pending_batch: self.has_pending_before(batch.order),
-            has_old_epoch: batch.sequence.map(|sequence| sequence.identity)
-                != context.state.identity(),
+            fenced_attempts: batch.fenced_attempts,
         }
     }
 

@@ -63,6 +63,8 @@ pub(crate) struct ProducerBatch {
     /// The attempts whose error is [exempt from `retries`](Policy::is_exempt_from_retries). None of
     /// them is also counted in `early_attempts`.
     pub(crate) exempt_attempts: u32,
+    /// The attempts that have ended with INVALID_PRODUCER_EPOCH.
+    pub(crate) fenced_attempts: u32,
     pub(crate) early_attempts: EarlyAttempts,
     /// The earliest time of the next attempt, unless there is a new leader.
     pub(crate) retry_at: Instant,
@@ -152,6 +154,7 @@ impl ProducerBatch {
             sequence: None,
             attempts: 0,
             exempt_attempts: 0,
+            fenced_attempts: 0,
             early_attempts: EarlyAttempts::default(),
             retry_at: Instant::ORIGIN,
             attempted_epoch: None,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::producer_batch::ProducerIdentity;
 use super::{ProduceError, QueueId};
+use crate::backoff::{RetryBackoff, RetrySchedule};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::config::{Compatibility, ProducerConfig};
 use crate::time::Instant;
@@ -15,6 +16,12 @@ use crate::time::Instant;
 #[derive(Debug, Default)]
 pub struct ProducerState {
     identity: Option<ProducerIdentity>,
+    /// When a producer that has given up its id may request the next one. The backoff grows until a
+    /// batch is acknowledged.
+    pub(crate) id_requests: RetrySchedule,
+    /// The id that the producer has just given up. The Sender then ends its sequences, and resets
+    /// this.
+    pub(crate) given_up_id: Option<i64>,
     fatal: Option<ProduceError>,
     /// Whether a broker has refused a producer id because a permission is missing. The Sender then
     /// fails the queued records, and resets this.
@@ -70,6 +77,15 @@ impl ProducerState {
 
     pub(crate) fn clear_identity(&mut self) {
         self.identity = None;
+    }
+
+    /// Gives up a producer id that another producer may have too, so that a new one is requested.
+    /// Does nothing if the producer has already left this id.
+    pub(crate) fn give_up_id(&mut self, id: i64, backoff: &RetryBackoff, now: Instant) {
+        if self.identity.take_if(|identity| identity.id == id).is_some() {
+            self.given_up_id = Some(id);
+            self.id_requests.back_off(&mut backoff.clone(), now);
+        }
     }
 
     /// Raises the epoch of `identity` by one, so that sequences start again at 0. This needs no

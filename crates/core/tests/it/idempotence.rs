@@ -296,18 +296,6 @@ fn unknown_producer_id_starts_a_new_sequence() {
 }
 
 #[test]
-fn invalid_epoch_fails_the_batch_and_bumps_the_epoch() {
-    let mut test = Test::warm(config(), 1, &[1]);
-    test.fault(Fault::Refuse(ErrorCode::INVALID_PRODUCER_EPOCH));
-    let refused = test.send_now(0, "a");
-    let error = test.outcome(refused).expect_err("as in Kafka's client");
-    assert_eq!(error.code(), Some(ErrorCode::INVALID_PRODUCER_EPOCH));
-    let next = test.send(0, "b");
-    test.outcome(next).expect("written");
-    assert_eq!(sequences(&test).last(), Some(&(1, 0, ErrorCode::NONE)));
-}
-
-#[test]
 fn fenced_producer_fails_permanently() {
     let mut test = Test::warm(config(), 1, &[1, 1]);
     test.fault(Fault::Refuse(ErrorCode::PRODUCER_FENCED));

@@ -98,7 +98,14 @@ enum Fault {
     Invalidate { names_record: bool },
     /// delivery.timeout.ms passes for the oldest batch.
     Expire,
+    /// Another producer writes with our first id, in a higher epoch.
+    Fence,
+    /// The leader of another partition has refused our first id.
+    FenceElsewhere,
 }
+
+/// The faults that make the producer give up its first id.
+const FENCES: [Fault; 2] = [Fault::Fence, Fault::FenceElsewhere];
 
 const FAULTS: [Fault; 11] = [
     Fault::Disconnect,
@@ -118,19 +125,27 @@ const FAULTS: [Fault; 11] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Request {
     records: Records,
+    /// 0 or 1, because the producer gives up only its first id.
+    producer_id: usize,
     /// The epoch and the first sequence number.
     sequence: Option<(i16, i32)>,
+}
+
+/// What the leader remembers of a producer id.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct ProducerEntry {
+    /// The producer's epoch and its next sequence number.
+    expected: Option<(i16, i32)>,
+    /// The ranges of sequence numbers that were written in this epoch, one bit each. No epoch has
+    /// more than five batches.
+    ranges: u32,
 }
 
 /// The leader's log, and its checks (Kafka: `UnifiedLog.append`, `ProducerAppendInfo`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Broker {
     log: Records,
-    /// The producer's epoch and its next sequence number.
-    expected: Option<(i16, i32)>,
-    /// The ranges of sequence numbers that were written in this epoch, one bit each. No epoch has
-    /// more than five batches.
-    ranges: u32,
+    producers: [ProducerEntry; 2],
     has_forgotten: bool,
     has_size_limit: bool,
     /// Set if it refuses [`INVALID_RECORD`], and true if its response then names that record.
@@ -139,7 +154,8 @@ struct Broker {
 
 impl Broker {
     /// Returns whether it has written the batch, or has recognised a duplicate.
-    fn append(&mut self, Request { records, sequence }: Request) -> Result<bool, ErrorCode> {
+    fn append(&mut self, request: Request) -> Result<bool, ErrorCode> {
+        let Request { records, producer_id, sequence } = request;
         let count = records.count_ones() as i32;
         if self.has_size_limit && count > 1 {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
@@ -150,17 +166,20 @@ impl Broker {
 
         if let Some((epoch, base)) = sequence {
             let range = 1 << (2 * base + count);
-            match self.expected {
+            let entry = &mut self.producers[producer_id];
+            match entry.expected {
                 None => {}
                 Some((known, _)) if epoch < known => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
-                Some((known, _)) if epoch > known && base == 0 => self.ranges = 0,
-                Some((known, _)) if epoch == known && self.ranges & range != 0 => return Ok(false),
+                Some((known, _)) if epoch > known && base == 0 => entry.ranges = 0,
+                Some((known, _)) if epoch == known && entry.ranges & range != 0 => {
+                    return Ok(false);
+                }
                 Some(expected) if expected == (epoch, base) => {}
                 Some(_) => return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
             }
 
-            self.expected = Some((epoch, base + count));
-            self.ranges |= range;
+            entry.expected = Some((epoch, base + count));
+            entry.ranges |= range;
         }
 
         self.log |= records;
@@ -176,6 +195,7 @@ enum Input {
     Disconnect,
     NewLeader,
     Expire,
+    FenceElsewhere,
 }
 
 /// The results that the callers have got.
@@ -251,7 +271,7 @@ impl Producer {
         let mut partition = PartitionState::new(Arc::new(queue));
         partition.leader = Some(1);
         partition.leader_epoch = Some(1);
-        let identity = ProducerIdentity { id: 1, epoch: 0 };
+        let identity = ProducerIdentity { id: 0, epoch: 0 };
         Self {
             partition,
             identity,
@@ -281,8 +301,10 @@ impl Producer {
         let mut text =
             format!("{identity:?} {next_batch} {requests:?} {results:?} {leader:?} {sequence:?}");
         for batch in self.batches() {
-            let ProducerBatch { order, records, sequence, .. } = batch;
-            write!(text, "\n{order} {records} {sequence:?} {:?}", batch.state()).expect("a string");
+            let ProducerBatch { order, records, sequence, fenced_attempts, .. } = batch;
+            let state = batch.state();
+            write!(text, "\n{order} {records} {sequence:?} {fenced_attempts} {state:?}")
+                .expect("a string");
         }
         text
     }
@@ -334,6 +356,7 @@ impl Producer {
                 );
             }
             Input::Expire => next.expire_oldest(&mut context)?,
+            Input::FenceElsewhere => context.state.give_up_id(0, context.backoff, NOW),
             _ => {
                 if input == Input::NewLeader {
                     next.partition.leader = Some(2);
@@ -347,7 +370,11 @@ impl Producer {
             }
         }
 
-        next.identity = state.identity().expect("the epochs are not used up");
+        if state.given_up_id.is_some() {
+            next.partition.leave_producer_id(setup.policy, &mut state);
+        }
+        next.identity = state.identity().unwrap_or(ProducerIdentity { id: 1, epoch: 0 });
+
         for (record, mut delivery) in deliveries {
             match delivery.result() {
                 None => {}
@@ -385,7 +412,10 @@ impl Producer {
         }
 
         let sequence = batch.sequence.map(|sequence| (sequence.identity.epoch, sequence.base));
-        next.requests.push_back(Request { records: self.records_of(&batch), sequence });
+        let producer_id = batch.sequence.map_or(0, |sequence| sequence.identity.id as usize);
+        let records = self.records_of(&batch);
+        next.requests.push_back(Request { records, producer_id, sequence });
+
         let token = RequestToken { owner: RequestOwner::Manager(0), number: 0 };
         next.partition.begin_attempt(batch, token, self.partition.leader?, NOW);
         Some(next)
@@ -440,14 +470,17 @@ struct World {
     /// The records with an attempt that has neither succeeded nor been refused before the append.
     unanswered: Records,
     /// The records that may fail: those that have expired or are invalid, and those whose batch was
-    /// refused for its size or its content after an unanswered attempt. If a denial may be false,
-    /// so may all unanswered ones.
+    /// refused for its size, its content or its epoch after an unanswered attempt. If a denial may
+    /// be false, so may all unanswered ones.
     may_fail: Records,
     expired: Records,
     /// Whether a late request has written a batch that had expired. This can duplicate a later
     /// batch, with any Kafka client. Suppose that A and B are delayed, and A expires. The leader
     /// denies the retry of B, so B gets a new epoch. If both delayed requests arrive before that
     /// epoch does, B is written twice. To rule this out, the producer would have to fail B instead.
+    ///
+    /// A new producer id does not make the leader refuse the former one, so A and B can then also
+    /// arrive after the batches with the new id.
     has_written_expired_batch: bool,
 }
 
@@ -482,6 +515,10 @@ struct Search {
 /// Checks all histories with at most [`FAULTS_MAX`] faults. `is_warm` says whether the broker knows
 /// the producer at the start.
 fn check_all_histories(config: ProducerConfig, is_warm: bool) {
+    check_histories(config, is_warm, &FAULTS, FAULTS_MAX);
+}
+
+fn check_histories(config: ProducerConfig, is_warm: bool, faults: &[Fault], faults_max: usize) {
     let mut search = Search {
         setup: Setup::new(config),
         producers: vec![Producer::new(usize::from(!is_warm))],
@@ -503,12 +540,12 @@ fn check_all_histories(config: ProducerConfig, is_warm: bool) {
     // Each round adds one fault to the worlds that the round before has found, so each world is
     // first reached with the fewest faults.
     let mut done = 0;
-    for _ in 0..FAULTS_MAX {
+    for _ in 0..faults_max {
         let found = done..search.visits.len();
         done = found.end;
         for index in found {
-            for fault in FAULTS {
-                search.follow(index, Step::Fault(fault), 0);
+            for fault in faults {
+                search.follow(index, Step::Fault(*fault), 0);
             }
         }
     }
@@ -598,10 +635,11 @@ impl Search {
                 let code = self.append(&mut world, oldest?).err().unwrap_or(ErrorCode::NONE);
                 let records = oldest?.records;
                 let is_invalid = code == ErrorCode::INVALID_RECORD;
+                let is_final = is_invalid
+                    || code == ErrorCode::MESSAGE_TOO_LARGE
+                    || code == ErrorCode::INVALID_PRODUCER_EPOCH;
 
-                if (is_invalid || code == ErrorCode::MESSAGE_TOO_LARGE)
-                    && records & world.unanswered != 0
-                {
+                if is_final && records & world.unanswered != 0 {
                     world.may_fail |= records;
                 } else if is_invalid {
                     world.may_fail |= INVALID_RECORD;
@@ -643,8 +681,9 @@ impl Search {
                 Input::Response { code, names_record: false, is_leader_confirmed: false }
             }
             Step::Fault(Fault::Forget) => {
-                world.broker.expected.take()?;
-                world.broker.ranges = 0;
+                if std::mem::take(&mut world.broker.producers) == [ProducerEntry::default(); 2] {
+                    return None;
+                }
                 world.broker.has_forgotten = true;
                 world.may_fail |= transaction;
                 return Some(world);
@@ -658,6 +697,12 @@ impl Search {
                 return Some(world);
             }
             Step::Fault(Fault::Expire) => Input::Expire,
+            Step::Fault(Fault::Fence) => {
+                world.broker.producers[0] =
+                    ProducerEntry { expected: Some((i16::MAX, 0)), ranges: 0 };
+                return Some(world);
+            }
+            Step::Fault(Fault::FenceElsewhere) => Input::FenceElsewhere,
         };
 
         world.producer = self.producer_after(world.producer, input)?;
@@ -679,8 +724,11 @@ impl Search {
                 !is_duplicate || world.has_written_expired_batch,
                 "a record is written twice",
             );
+            let has_former_id =
+                request.producer_id == 0 && world.broker.producers[1].expected.is_some();
+            let may_be_late = has_former_id && world.has_written_expired_batch;
             self.check(
-                is_duplicate || log < request.records,
+                is_duplicate || may_be_late || log < request.records,
                 "a record is written after a later one",
             );
         }
@@ -730,6 +778,12 @@ fn idempotence_64_promises_hold_if_the_broker_knows_the_producer() {
 #[test]
 fn idempotence_64_promises_hold_from_the_first_batch() {
     check_all_histories(ProducerConfig::default(), false);
+}
+
+#[test]
+fn idempotence_66_promises_hold_if_the_producer_gives_up_its_id() {
+    let faults = [FAULTS.as_slice(), &FENCES].concat();
+    check_histories(ProducerConfig::default(), true, &faults, FAULTS_MAX - 1);
 }
 
 #[test]

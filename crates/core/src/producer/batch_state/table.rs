@@ -23,7 +23,7 @@ const USUAL: BatchContext = BatchContext {
     size: BatchSize::Normal,
     has_expired: false,
     follows_pending_batch: false,
-    has_old_epoch: false,
+    fenced_attempts: 0,
 };
 const LAST_RETRY_LEFT: BatchContext = BatchContext { attempts: RETRIES, ..USUAL };
 const NO_RETRY_LEFT: BatchContext = BatchContext { attempts: RETRIES + 1, ..USUAL };
@@ -100,6 +100,7 @@ fn usual_row(code: Code, guarantee: Guarantee) -> Row {
             ]
         }
         Code::OUT_OF_ORDER_SEQUENCE_NUMBER | Code::UNKNOWN_PRODUCER_ID if is_idempotent => DENIED,
+        Code::INVALID_PRODUCER_EPOCH if is_idempotent => by_doubt(StartNewEpoch, Fail),
         Code::PRODUCER_FENCED if is_idempotent => unchanged(FailProducer),
         Code::INVALID_PRODUCER_ID_MAPPING if guarantee != Guarantee::Transactional => {
             unchanged(FailProducer)
@@ -206,13 +207,16 @@ fn idempotence_62_sequence_error_is_a_denial_only_for_the_oldest_batch_at_the_re
 }
 
 #[test]
-fn batch_of_an_old_epoch_is_renumbered_unless_it_is_in_doubt() {
-    let event =
-        refused(error(Code::INVALID_PRODUCER_EPOCH), BatchContext { has_old_epoch: true, ..USUAL });
-    check(&[Guarantee::Idempotent], event, by_doubt(StartNewEpoch, Fail));
+fn idempotence_66_fenced_batch_is_renumbered_twice_unless_it_is_in_doubt() {
+    let event = |fenced_attempts| {
+        let circumstances = BatchContext { fenced_attempts, ..NO_RETRY_LEFT };
+        refused(error(Code::INVALID_PRODUCER_EPOCH), circumstances)
+    };
+    check(&[Guarantee::Idempotent], event(2), by_doubt(StartNewEpoch, Fail));
+    check(&GUARANTEES, event(3), unchanged(Fail));
     check(
         &[Guarantee::Unordered, Guarantee::Ordered, Guarantee::Transactional],
-        event,
+        event(1),
         unchanged(Fail),
     );
 }

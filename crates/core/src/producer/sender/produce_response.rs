@@ -232,6 +232,20 @@ impl ProduceResponseHandler<'_> {
             Action::Fail if is_too_large => self.lower_max_batch(id, batch_size.max(size / 2)),
             _ => {}
         }
+
+        self.leave_given_up_id();
+    }
+
+    /// Ends all sequences if the producer has just given up its id. That includes the partitions
+    /// without an error, where both producers may have the same epoch. Their leader would then not
+    /// refuse a batch, but take it for a duplicate.
+    fn leave_given_up_id(&mut self) {
+        let Some(id) = self.turn.state.given_up_id.take() else { return };
+        self.turn.client.warnings().note_shared_producer_id(id, self.turn.now);
+
+        for partition in self.partitions.iter_mut() {
+            partition.leave_producer_id(self.turn.settings.policy, self.turn.state);
+        }
     }
 
     /// If the attempt has failed, keeps its error for the batches that expire, and notes whether it

@@ -41,7 +41,7 @@ fn batch_of_an_old_epoch_is_renumbered_unless_it_is_in_doubt() {
         test.fault(Fault::Refuse(ErrorCode::INVALID_PRODUCER_EPOCH));
         let delivery = test.send(0, "a");
         assert_eq!(test.outcome(delivery).is_ok(), is_written);
-        assert_eq!(last_sequence(&test), if is_written { (1, 0) } else { (0, 1) });
+        assert_eq!(last_sequence(&test), if is_written { (0, 0) } else { (0, 1) });
     }
 }
 

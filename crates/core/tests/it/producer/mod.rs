@@ -7,6 +7,7 @@ mod linger;
 mod links;
 mod metrics;
 mod results;
+mod shared_ids;
 mod write_check;
 
 use std::pin::Pin;
