@@ -32,6 +32,12 @@ impl Instant {
         self.0
     }
 
+    /// Returns this time if it is after `now`, and otherwise [`FAR_FUTURE`](Self::FAR_FUTURE). Use
+    /// it to ask for a turn at a deadline that stays set after it has passed.
+    pub(crate) fn unless_reached(self, now: Self) -> Self {
+        if self > now { self } else { Self::FAR_FUTURE }
+    }
+
     /// The time since `earlier`. Zero if `earlier` is later.
     pub const fn saturating_since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))

@@ -496,6 +496,9 @@ impl ClientCore {
 pub trait RequestManager<S>: Send + Debug {
     /// Does the work that is due, and sends requests. Returns when it must be called again, if
     /// there is no event before.
+    ///
+    /// A time that has come causes the next turn at once, so the manager must not keep returning
+    /// it. That includes a deadline of [`close`](Self::close), because the client may outlive it.
     fn poll(&mut self, turn: &mut Turn<'_, S>) -> Instant;
 
     /// Handles the result of a request of this manager. Called once for each token, and again after

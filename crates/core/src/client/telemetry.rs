@@ -147,7 +147,7 @@ impl TelemetryManager {
             TelemetryPhase::Ended => Instant::FAR_FUTURE,
             // Poll again soon, because no event may come: a close may begin at the end of this
             // turn, and the end of a connection's throttle time is not reported to managers.
-            _ => self.close_at.unwrap_or(turn.now + CLOSE_TIMEOUT),
+            _ => self.close_at.unwrap_or(turn.now + CLOSE_TIMEOUT).unless_reached(turn.now),
         }
     }
 

@@ -708,7 +708,8 @@ fn target_of(
 impl RequestManager<ConsumerState> for Fetcher {
     fn poll(&mut self, turn: &mut Turn<'_, ConsumerState>) -> Instant {
         if let Some(close_at) = self.close_at {
-            return close_at;
+            // The client may go on waiting for another manager after this time.
+            return close_at.unless_reached(turn.now);
         }
 
         self.report_topic_errors(turn);

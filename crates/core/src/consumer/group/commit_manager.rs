@@ -110,7 +110,8 @@ pub(super) struct CommitManager {
     has_requested_metadata: bool,
     /// When transactions must renew the unchanged offsets. None before the first turn.
     renew_at: Option<Instant>,
-    /// When a close stops waiting for commits, and lets the member leave.
+    /// When a close stops waiting for commits, and lets the member leave. It is set only for a
+    /// member, but still holds when that has left.
     leave_at: Instant,
     is_closing: bool,
 }
@@ -524,10 +525,8 @@ impl RequestManager<ConsumerState> for CommitManager {
             None if turn.now < send_at => send_at,
             None => self.auto_commit_at,
         };
-        let mut poll_at = commit_at.min(self.schedule_renewal(turn));
-        if turn.now < self.leave_at {
-            poll_at = poll_at.min(self.leave_at);
-        }
+        let leave_at = self.leave_at.unless_reached(turn.now);
+        let mut poll_at = commit_at.min(self.schedule_renewal(turn)).min(leave_at);
         if let Some(call) = self.calls.front() {
             poll_at = poll_at.min(call.deadline);
         }
@@ -561,10 +560,11 @@ impl RequestManager<ConsumerState> for CommitManager {
     /// Waits for the application's commits, and then commits the handled offsets. A member waits
     /// only until `leave_at`.
     fn close(&mut self, turn: &mut ConsumerTurn<'_>) -> bool {
-        if !std::mem::replace(&mut self.is_closing, true) {
-            if self.config.auto_commit {
-                self.auto_commit_at = turn.now;
-            }
+        if !std::mem::replace(&mut self.is_closing, true) && self.config.auto_commit {
+            self.auto_commit_at = turn.now;
+        }
+
+        if self.leave_at == Instant::FAR_FUTURE && turn.state.group.member.has_generation() {
             let state = self.channel.lock();
             self.leave_at = match state.close_at {
                 _ if state.skips_last_commit => turn.now,
@@ -577,7 +577,7 @@ impl RequestManager<ConsumerState> for CommitManager {
         }
 
         self.take_calls(turn);
-        let must_leave = turn.now >= self.leave_at && turn.state.group.member.has_generation();
+        let must_leave = turn.now >= self.leave_at;
         if must_leave && let Some(commit) = &self.in_flight {
             turn.state.group.abandoned_commit = turn.client.asked_node(commit.token);
         }
@@ -585,7 +585,7 @@ impl RequestManager<ConsumerState> for CommitManager {
         let is_done = self.in_flight.is_none()
             && self.calls.is_empty()
             && self.auto_commit_at == Instant::FAR_FUTURE;
-        is_done || must_leave || turn.state.group.abandoned_commit.is_some()
+        is_done || must_leave
     }
 }
 

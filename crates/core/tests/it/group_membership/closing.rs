@@ -2,8 +2,10 @@
 
 use milena_core::consumer::group::GroupMembershipOperation as Operation;
 use milena_core::engine::Engine;
+use milena_protocol::messages::{FetchResponse, GetTelemetrySubscriptionsResponse};
 
 use super::*;
+use crate::support::Reply;
 
 #[test]
 fn consumer_32_silent_leader_delays_no_commit_and_no_leave() {
@@ -98,4 +100,57 @@ fn consumer_72_member_that_leaves_at_any_moment_of_its_join_gives_its_id_back() 
             assert_eq!((group.pending.len(), group.members.len()), (0, 0), "{closes} {moment:?}");
         }
     }
+}
+
+/// Lets the leader open a fetch session, which a close then has to end.
+fn open_fetch_sessions(world: &mut World) {
+    world.peer().script(ApiKey::Fetch, |request, _| {
+        let response = FetchResponse { session_id: 7, ..Default::default() };
+        Reply::After(ms(100), Box::new(request.respond(&response)))
+    });
+    world.run(secs(2));
+}
+
+/// The member has no generation any more once it has left, but it must not return to the commit.
+#[test]
+fn consumer_85_close_does_not_wait_again_for_a_commit_that_it_has_given_up() {
+    for instance in ["i", ""] {
+        let settings = [("group.instance.id", instance), ("retry.backoff.ms", "5000")];
+        let mut world = World::of_one(1, &settings);
+        open_fetch_sessions(&mut world);
+        world.refuse(ApiKey::OffsetCommit, ErrorCode::REQUEST_TIMED_OUT, 1);
+        let mut pending = world.members[0].commit(0, 1);
+        world.run(ms(100));
+
+        let member = &mut world.members[0];
+        member.handle.close_without_commit(member.harness.now + secs(30));
+        member.harness.run_until(secs(2), |harness| harness.engine.is_closed());
+        assert!(matches!(pending.try_take(), Some(Err(_))));
+    }
+}
+
+/// The time for ending the fetch sessions is over while the close still waits for the telemetry.
+/// The harness panics if the engine keeps asking for a turn at the same moment.
+#[test]
+fn consumer_71_close_sleeps_while_it_waits_for_silent_brokers() {
+    let mut world = World::new(1);
+    world.add(&[("group.instance.id", "i")]);
+    (1..=3).for_each(|id| world.peer().broker(id).max_versions.clear());
+    world.peer().script(ApiKey::GetTelemetrySubscriptions, |request, _| {
+        request.respond(&GetTelemetrySubscriptionsResponse {
+            push_interval_ms: 60_000,
+            requested_metrics: vec!["*".to_owned()],
+            ..Default::default()
+        })
+    });
+    world.settle();
+    open_fetch_sessions(&mut world);
+    for api in [ApiKey::Fetch, ApiKey::PushTelemetry] {
+        world.peer().script(api, |_, _| Reply::Nothing);
+    }
+
+    let member = &mut world.members[0];
+    member.close(secs(30));
+    member.harness.run_until(secs(3), |harness| harness.engine.is_closed());
+    assert_eq!(world.peer().count(ApiKey::PushTelemetry), 1);
 }

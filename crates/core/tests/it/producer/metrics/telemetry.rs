@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use milena_core::config::Acks;
 use milena_core::engine::Engine;
 use milena_metrics::{MetricLabels, Metrics, otlp};
 use milena_protocol::messages::{
@@ -180,4 +181,17 @@ fn admin_37_new_subscription_is_no_warning() {
     let mut test = subscribed(config(), 7, &["*"], ErrorCode::UNKNOWN_SUBSCRIPTION_ID);
     assert_eq!([(); 2].map(|()| next_push(&mut test).client_instance_id), [ID; 2]);
     assert_eq!(*warnings.0.lock(), [""; 0]);
+}
+
+/// With acks=0, the close waits for the response to the last push for longer than the telemetry
+/// does. The harness panics if the engine keeps asking for a turn at the same moment.
+#[test]
+fn close_sleeps_after_it_has_given_up_the_last_push() {
+    let config = ProducerConfig { acks: Acks::None, idempotence: false, ..config() };
+    let mut test = subscribed(config, 7, &["*"], ErrorCode::NONE);
+    test.harness.advance(ms(100));
+    test.harness.peer.script(PUSH, |_, _| Reply::Nothing);
+
+    test.close(secs(5));
+    assert_eq!(test.harness.peer.count(PUSH), 1);
 }
