@@ -9,6 +9,8 @@ use milena_core::time::{Instant, WallClock};
 use crate::machine::Machine;
 use crate::process::Process;
 
+const NANOS_PER_MILLI: i64 = 1_000_000;
+
 /// A monotonic clock that can also calculate the wall-clock time. So a record's timestamp needs no
 /// second clock reading.
 #[derive(Debug)]
@@ -18,7 +20,7 @@ pub(crate) struct Clock {
     pub(crate) process: Process,
     pub(crate) machine: Machine,
     origin: StdInstant,
-    /// The wall-clock time at `origin` in milliseconds. Updated regularly, because the wall clock
+    /// The wall-clock time at `origin` in nanoseconds. Updated regularly, because the wall clock
     /// may be adjusted, and the monotonic clock stops while the machine sleeps.
     wall_at_origin: AtomicI64,
     /// The time of the last update, in nanoseconds since `origin`.
@@ -56,7 +58,12 @@ impl Clock {
         if now - Instant::from_nanos(self.synced_at.load(Ordering::Relaxed)) >= Self::RESYNC {
             self.resync();
         }
-        self.wall_at_origin.load(Ordering::Relaxed).saturating_add(millis(now.as_nanos()))
+
+        // Truncate only the sum. Otherwise a record could be dated before a time that its sender
+        // has read from the wall clock earlier.
+        let nanos =
+            self.wall_at_origin.load(Ordering::Relaxed).saturating_add_unsigned(now.as_nanos());
+        nanos / NANOS_PER_MILLI
     }
 
     /// The wall clock for an engine.
@@ -68,12 +75,16 @@ impl Clock {
     /// Reads the wall clock again.
     #[cold]
     fn resync(&self) {
-        let now = self.now().as_nanos();
+        // In this order, a pause between the two readings cannot date a record too early.
+        let now = self.now();
         let wall = self.machine.wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let wall = i64::try_from(wall.as_millis()).unwrap_or(i64::MAX);
+        self.set_wall_time(now, wall);
+    }
 
-        self.wall_at_origin.store(wall - millis(now), Ordering::Relaxed);
-        self.synced_at.store(now, Ordering::Relaxed);
+    fn set_wall_time(&self, now: Instant, since_epoch: Duration) {
+        let wall = i64::try_from(since_epoch.as_nanos()).unwrap_or(i64::MAX);
+        self.wall_at_origin.store(wall.saturating_sub_unsigned(now.as_nanos()), Ordering::Relaxed);
+        self.synced_at.store(now.as_nanos(), Ordering::Relaxed);
     }
 
     /// Converts `instant` to the clock of the standard library.
@@ -92,20 +103,35 @@ impl Clock {
     }
 }
 
-fn millis(nanos: u64) -> i64 {
-    i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wall_time_is_what_the_wall_clock_would_show() {
+        let clock = Clock::new();
+        let fractions = [0, 1, 499, 500, 999].map(Duration::from_micros);
+
+        for of_origin in fractions {
+            for of_wall in fractions {
+                let synced_at = Instant::ORIGIN + of_origin;
+                let wall = Duration::from_secs(1_800_000_000) + of_wall;
+                clock.set_wall_time(synced_at, wall);
+
+                for later in fractions {
+                    let millis = clock.wall_millis(synced_at + later);
+                    assert_eq!(u128::try_from(millis), Ok((wall + later).as_millis()));
+                }
+            }
+        }
+    }
 
     #[test]
     fn wall_clock_jump_is_noticed() {
         let clock = Clock::new();
         let before = clock.wall_millis(clock.now());
         // As after an hour of sleep, during which the monotonic clock stopped.
-        clock.wall_at_origin.fetch_sub(3_600_000, Ordering::Relaxed);
+        clock.wall_at_origin.fetch_sub(3_600_000 * NANOS_PER_MILLI, Ordering::Relaxed);
         assert!(clock.wall_millis(clock.now() + Clock::RESYNC) >= before);
     }
 }
