@@ -350,7 +350,7 @@ impl ProducerConfig {
             return conflict("`enable.idempotence=true` needs `retries` greater than 0".to_owned());
         }
 
-        let needed = self.linger + self.client.request_timeout;
+        let needed = self.linger.saturating_add(self.client.request_timeout);
         if self.delivery_timeout < needed {
             return conflict(format!(
                 "`delivery.timeout.ms` ({} ms) must be at least `linger.ms` + \
