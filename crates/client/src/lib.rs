@@ -163,6 +163,7 @@
 //! | rdkafka | here |
 //! |---|---|
 //! | `FutureProducer::send(record, timeout).await` | `producer.send_and_wait(record).await`; the timeouts are settings |
+//! | `join_all` of such calls, for records in order | [`Producer::send_all`]: a record's place is fixed only when its `send` returns |
 //! | `BaseProducer::poll` | not needed: the client has its own thread |
 //! | `DeliveryFuture`s of many records | [`Deliveries`](producer::Deliveries) |
 //! | `BaseConsumer`, `StreamConsumer` | [`GroupConsumer`], or [`Consumer`] without a group |
