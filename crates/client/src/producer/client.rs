@@ -144,6 +144,11 @@ impl Producer {
     /// flight, the record waits for the response, but no longer than one from [`send`](Self::send)
     /// would. So concurrent callers still share batches and requests.
     ///
+    /// A record's place in its partition is fixed when it is queued, and **concurrent calls can be
+    /// queued in any order**, even within one task, as with `join_all`. If the order matters, await
+    /// [`send`](Self::send) for one record after the other and their deliveries later, or use
+    /// [`send_all`](Self::send_all).
+    ///
     /// Dropping this future, for example after a timeout, does not cancel a record that is queued
     /// already. That record may still be written, and if it fails, [`close`](Self::close) returns
     /// its error.
@@ -172,6 +177,10 @@ impl Producer {
     /// for at most max.block.ms. If this future is dropped before it completes, the record is not
     /// queued.
     ///
+    /// The record's place in its partition is fixed when this call returns, not when it begins.
+    /// Concurrent calls that wait can overtake each other. To keep records in order, await each
+    /// `send` before you begin the next, as the example of [`Delivery`] does.
+    ///
     /// With the feature `opentelemetry`, the global propagator writes the current context into the
     /// headers. It replaces that of a forwarded record.
     ///
@@ -196,10 +205,7 @@ impl Producer {
 
         // Boxed, so that the future of the common case stays small and fast.
         let queued = Box::pin(self.send_slowly(record, choice)).await;
-        queued
-            .map(|delivery| *delivery)
-            .map_err(Error::of_producer)
-            .inspect_err(|_| self.meter().count(SensorId::RecordsFailed))
+        queued.map(|delivery| *delivery).map_err(|error| self.refuse(&record, error))
     }
 
     /// Like [`send`](Self::send), but never waits.
@@ -215,7 +221,24 @@ impl Producer {
         if let Some(delivery) = self.append_to_open(&record, &mut choice) {
             return Ok(delivery);
         }
-        self.try_send_aged(record, choice, Duration::ZERO).map_err(Error::of_producer)
+        self.try_send_aged(record, choice, Duration::ZERO)
+            .map_err(|error| self.refuse(&record, error))
+    }
+
+    /// Reports a record that was not queued to the metrics and the interceptors. Returns the error
+    /// for the caller.
+    #[cold]
+    fn refuse(&self, record: &Record<'_>, error: Error) -> Error {
+        let error = error.of_producer();
+
+        // `WouldBlock` is backpressure, after which the caller usually tries again.
+        if error.kind() != ErrorKind::WouldBlock {
+            self.meter().count(SensorId::RecordsFailed);
+        }
+        if let Some(extensions) = &self.extensions {
+            extensions.interceptors.report_refusal(record, &error);
+        }
+        error
     }
 
     /// Like [`try_send`](Self::try_send). If the record opens a batch, `age` counts for linger.ms
@@ -346,8 +369,8 @@ impl Producer {
     /// dropped, the producer closes in the background.
     ///
     /// # Errors
-    /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not
-    /// awaited. The message says how many, and includes the first error.
+    /// Some records were not delivered: queued ones, or earlier ones whose error no [`Delivery`]
+    /// has returned. The message says how many, and includes the first error that was not returned.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         if self.clock.process.is_forked() {
             return Err(fork_error().with_maybe_written(true));
@@ -359,14 +382,13 @@ impl Producer {
 
         // Report the larger of two counts: the records that have failed during the close, and those
         // whose failure no `Delivery` has returned. Do not add them, because a record can be in
-        // both.
-        let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
-        let failed = failures.reduce(|one, other| {
-            let maybe_written = one.maybe_written || other.maybe_written;
-            Undelivered {
-                maybe_written,
-                ..std::cmp::max_by_key(one, other, |failed| failed.records)
-            }
+        // both. The error is one that the program has not had, if there is one.
+        let during_close = flush.await.err();
+        let failures = self.shared.unread_failures().into_iter().chain(during_close);
+        let failed = failures.reduce(|unread, during_close| Undelivered {
+            records: unread.records.max(during_close.records),
+            maybe_written: unread.maybe_written || during_close.maybe_written,
+            error: unread.error,
         });
         match failed {
             Some(failed) => Err(Error::from(failed)),

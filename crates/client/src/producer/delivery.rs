@@ -69,6 +69,18 @@ impl Delivery {
         Some(outcome.map_err(|error| self.failed(&error)))
     }
 
+    /// Waits until the record has a result, without reading it.
+    fn poll_complete(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.process.is_forked() || self.queued.is_complete() {
+            return Poll::Ready(());
+        }
+
+        // Within a processor's handler, the wrapped waker marks it as waiting for the producer,
+        // which stops its timeout.
+        let marked = DeliveryWaker::wrap(cx.waker());
+        self.queued.poll_complete(&mut Context::from_waker(marked.as_ref().unwrap_or(cx.waker())))
+    }
+
     #[cold]
     fn failed(&self, error: &producer::ProduceError) -> Error {
         Error::of_delivery(error, self.queued.maybe_written())
@@ -83,11 +95,8 @@ impl Future for Delivery {
             return Poll::Ready(result);
         }
 
-        // Within a processor's handler, the wrapped waker marks it as waiting for the producer,
-        // which stops its timeout.
-        let marked = DeliveryWaker::wrap(cx.waker());
-        let mut cx = Context::from_waker(marked.as_ref().unwrap_or(cx.waker()));
-        let outcome = ready!(Pin::new(&mut self.queued).poll(&mut cx));
+        ready!(self.poll_complete(cx));
+        let outcome = ready!(Pin::new(&mut self.queued).poll(cx));
         Poll::Ready(outcome.map_err(|error| self.failed(&error)))
     }
 }
@@ -198,13 +207,19 @@ impl Deliveries {
     ///
     /// # Errors
     /// The error of the first record that was not delivered. It is returned when all records have a
-    /// result.
+    /// result. Further failures, and all of them if this future is dropped, are logged and left to
+    /// [`Producer::close`](crate::Producer::close).
     pub async fn all(mut self) -> Result<()> {
-        let mut all = Ok(());
-        while let Some(outcome) = self.next().await {
-            all = all.and(outcome.map(drop));
+        // Read no result before the last wait is over. A failure that was read counts as seen, so
+        // it would be hidden from `close` if this future were dropped.
+        for delivery in &mut self.0 {
+            poll_fn(|cx| delivery.poll_complete(cx)).await;
         }
-        all
+
+        while let Some(result) = self.try_next() {
+            result?;
+        }
+        Ok(())
     }
 
     fn poll_oldest(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RecordMetadata>>> {

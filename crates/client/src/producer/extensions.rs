@@ -35,8 +35,12 @@ pub trait ProducerInterceptor: Send + Sync + Debug {
     /// `send` calls this on the caller's thread. It can add headers.
     fn on_send(&self, _record: &Record<'_>, _headers: &mut HeaderSink) {}
 
-    /// The client calls this once per record, when it is acknowledged or has failed. It runs on the
-    /// client's own thread, so it must not block.
+    /// The client calls this once per record, when it is acknowledged or has failed, and before its
+    /// delivery or a `flush` returns. It runs on the client's own thread, so it must not block.
+    ///
+    /// If `send` or `try_send` refuses the record, even with `WouldBlock`, it calls this on the
+    /// caller's thread. A `send` that is dropped while it waits has no result, so it calls only
+    /// [`on_send`](Self::on_send).
     fn on_acknowledgement(
         &self,
         _record: &RecordInfo<'_>,
@@ -51,8 +55,9 @@ pub trait ProducerInterceptor: Send + Sync + Debug {
 pub struct RecordInfo<'a> {
     /// The topic's name.
     pub topic: &'a str,
-    /// The partition that the record was queued for.
-    pub partition: i32,
+    /// The partition that the record was queued for. If it was refused, this is the partition that
+    /// the record names, if any.
+    pub partition: Option<i32>,
 }
 
 /// Collects the headers that a [`ProducerInterceptor`] adds after the record's own headers.
@@ -88,20 +93,29 @@ impl Interceptors {
         }
         headers.0
     }
+
+    /// Reports a record that was not queued.
+    pub(super) fn report_refusal(&self, record: &Record<'_>, error: &Error) {
+        self.report(&RecordInfo { topic: record.topic, partition: record.partition }, Err(error));
+    }
+
+    fn report(&self, record: &RecordInfo<'_>, outcome: Result<&RecordMetadata, &Error>) {
+        for interceptor in &self.0 {
+            let call = || interceptor.on_acknowledgement(record, outcome);
+            if catch_unwind(AssertUnwindSafe(call)).is_err() {
+                tracing::warn!(?interceptor, "a producer's interceptor panicked");
+            }
+        }
+    }
 }
 
 impl BatchObserver for Interceptors {
     fn batch_completed(&self, batch: &CompletedBatch<'_>) {
-        let info = RecordInfo { topic: batch.topic(), partition: batch.partition() };
+        let info = RecordInfo { topic: batch.topic(), partition: Some(batch.partition()) };
         for outcome in batch.outcomes() {
             let outcome =
                 outcome.map_err(|error| Error::of_delivery(&error, batch.maybe_written()));
-            for interceptor in &self.0 {
-                let call = || interceptor.on_acknowledgement(&info, outcome.as_ref());
-                if catch_unwind(AssertUnwindSafe(call)).is_err() {
-                    tracing::warn!(?interceptor, "a producer's interceptor panicked");
-                }
-            }
+            self.report(&info, outcome.as_ref());
         }
     }
 }

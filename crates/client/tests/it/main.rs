@@ -6,6 +6,7 @@ mod doctor;
 mod embedded_cluster;
 mod end_to_end;
 mod groups;
+mod producer_calls;
 mod secured;
 mod spawning;
 mod unhealthy_brokers;

@@ -128,7 +128,7 @@ impl ProducerInterceptor for Audit {
         outcome: milena::Result<&RecordMetadata, &milena::Error>,
     ) {
         let offset = outcome.ok().and_then(|placed| placed.offset);
-        self.0.lock().expect("no panic").push((record.partition, offset));
+        self.0.lock().expect("no panic").push((record.partition.expect("it is queued"), offset));
     }
 }
 

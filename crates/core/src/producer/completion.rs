@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use milena_protocol::ErrorCode;
 use milena_protocol::records::NO_TIMESTAMP;
 
 use super::ProduceError;
-use super::unseen_failures::{Undelivered, UnseenFailures};
+use super::unseen_failures::{FailureId, Undelivered, UnseenFailures};
 use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 use crate::metrics::{ClientMetrics, SensorId};
@@ -66,6 +66,9 @@ pub struct BatchCompletion {
     maybe_written: AtomicBool,
     /// The number of records. 0 while the batch accepts more.
     records: AtomicU32,
+    /// The timestamps of the records, until the batch has a result. Only a producer with a
+    /// [`BatchObserver`] keeps them.
+    timestamps: Mutex<Vec<i64>>,
     unseen: Arc<UnseenFailures>,
     /// The key in [`IncompleteBatches`].
     id: u64,
@@ -191,6 +194,20 @@ impl BatchCompletion {
         }
     }
 
+    /// Identifies the error of the record at this index.
+    fn failure_at(&self, index: u32, outcome: &Outcome) -> FailureId {
+        let is_named = match outcome {
+            Outcome::Refused { records, .. } => {
+                records.binary_search_by_key(&index, |refused| refused.index).is_ok()
+            }
+            _ => false,
+        };
+        FailureId {
+            batch: self.id,
+            record: if is_named { index } else { FailureId::OTHER_RECORDS },
+        }
+    }
+
     /// Removes the waker of a future that no longer waits.
     fn forget(&self, slot: &Slot) {
         if *slot != Slot::NONE
@@ -278,6 +295,23 @@ impl Delivery {
         }
     }
 
+    /// Whether the record has a result.
+    #[inline]
+    pub fn is_complete(&self) -> bool {
+        self.current_batch().outcome.get().is_some()
+    }
+
+    /// Waits until the record has a result. Unlike the future, this does not count a failure as
+    /// seen.
+    pub fn poll_complete(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        while let Outcome::Split(pieces) = ready!(self.completion.poll(&mut self.slot, cx))
+            && let Some((completion, index)) = piece_of(pieces, self.index).map(owned)
+        {
+            self.follow(completion, index);
+        }
+        Poll::Ready(())
+    }
+
     /// Disables the cleanup in `Drop`. The child of a `fork` needs this, because the cleanup takes
     /// locks that a thread of the parent may have held.
     pub fn disown(&mut self) {
@@ -294,7 +328,7 @@ impl Delivery {
     #[inline]
     fn read(&self, outcome: &Outcome) -> Result<RecordMetadata, ProduceError> {
         if !matches!(outcome, Outcome::Acknowledged { .. }) && self.slot != Slot::SEEN {
-            self.completion.unseen.remove_unread();
+            self.completion.unseen.remove_unread(self.completion.failure_at(self.index, outcome));
         }
         self.completion.read(self.index, outcome, self.timestamp)
     }
@@ -319,22 +353,8 @@ impl Future for Delivery {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        loop {
-            let next = match this.completion.poll(&mut this.slot, cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(Outcome::Split(pieces)) => piece_of(pieces, this.index).map(owned),
-                Poll::Ready(outcome) => {
-                    let result = this.read(outcome);
-                    this.slot = Slot::SEEN;
-                    return Poll::Ready(result);
-                }
-            };
-
-            let Some((completion, index)) = next else {
-                return Poll::Ready(Err(ProduceError::Closed));
-            };
-            this.follow(completion, index);
-        }
+        ready!(this.poll_complete(cx));
+        Poll::Ready(this.result().unwrap_or(Err(ProduceError::Closed)))
     }
 }
 
@@ -352,12 +372,10 @@ impl Delivery {
     fn drop_unseen(&mut self) {
         match self.completion.outcome.get() {
             None => self.completion.forget(&self.slot),
-            Some(Outcome::Split(_)) => {
-                if let Some(Err(error)) = self.result() {
-                    // `result` has counted the error as read, but the caller has not seen it, so
-                    // count it as unread again.
-                    self.completion.unseen.add_unread(1, &error, self.maybe_written());
-                    self.completion.unseen.add_dropped(&self.completion.topic, 1, error);
+            Some(Outcome::Split(pieces)) => {
+                if let Some((completion, index)) = piece_of(pieces, self.index).map(owned) {
+                    self.follow(completion, index);
+                    self.drop_unseen();
                 }
             }
             Some(outcome) => {
@@ -409,6 +427,7 @@ impl IncompleteBatches {
             attempts: AtomicU32::new(attempts),
             maybe_written: AtomicBool::new(false),
             records: AtomicU32::new(0),
+            timestamps: Mutex::default(),
             unseen: Arc::clone(&self.unseen),
             id,
             outcome: OnceLock::new(),
@@ -503,10 +522,22 @@ impl Completer {
         self.completion.records.store(records, Ordering::Relaxed);
     }
 
+    /// Keeps the timestamp of the record that was just appended, if an observer needs it.
+    pub(crate) fn note_timestamp(&self, timestamp: i64) {
+        if self.incomplete.observer.get().is_some() {
+            self.completion.timestamps.lock().push(timestamp);
+        }
+    }
+
     /// Sets the result. Only the first call has an effect.
     pub(crate) fn complete(&self, outcome: Outcome) {
         if self.is_complete() {
             return;
+        }
+
+        // The observer comes first, because the result lets `flush` and the deliveries return.
+        if let Some(observer) = self.incomplete.observer.get() {
+            self.call_observer(observer.as_ref(), &outcome);
         }
 
         // A refused batch is reported with the error of an invalid record, which names the cause.
@@ -516,26 +547,55 @@ impl Completer {
         };
         let error = self.completion.error_at(culprit, &outcome);
         if let Some(error) = &error {
+            self.count_unread(&outcome);
             self.note_failure(error);
         }
 
+        // A flush waits only for the batches in the map, so a batch must have its result before it
+        // leaves the map.
         self.completion.resolve(outcome);
         self.incomplete.batches.lock().remove(&self.completion.id);
+    }
 
-        if let (Some(observer), Some(outcome)) =
-            (self.incomplete.observer.get(), self.completion.outcome.get())
-            && !matches!(outcome, Outcome::Split(_))
-        {
-            observer.batch_completed(&CompletedBatch { completion: &self.completion, outcome });
+    /// Shows the result to the observer. After a split, that is left to the pieces, which get the
+    /// timestamps of their records.
+    fn call_observer(&self, observer: &dyn BatchObserver, outcome: &Outcome) {
+        let completion = &self.completion;
+        let timestamps = &std::mem::take(&mut *completion.timestamps.lock());
+        let Outcome::Split(pieces) = outcome else {
+            return observer.batch_completed(&CompletedBatch { completion, outcome, timestamps });
+        };
+
+        for (index, timestamp) in (0..).zip(timestamps) {
+            if let Some((piece, _)) = piece_of(pieces, index) {
+                piece.timestamps.lock().push(*timestamp);
+            }
         }
     }
 
-    /// Reports a failure to the counters of failed records, the `TransactionManager` and the
-    /// metrics.
+    /// Counts the records of a failed batch as unread, separately for each of their errors.
+    fn count_unread(&self, outcome: &Outcome) {
+        let batch = &self.completion;
+        let add = |index, records| {
+            if let Some(error) = batch.error_at(index, outcome) {
+                let failed = Undelivered { records, error, maybe_written: batch.maybe_written() };
+                batch.unseen.add_unread(batch.failure_at(index, outcome), failed, batch);
+            }
+        };
+
+        let mut others = batch.records();
+        if let Outcome::Refused { records, .. } = outcome {
+            records.iter().for_each(|refused| add(refused.index, 1));
+            others = others.saturating_sub(records.len());
+        }
+        if others > 0 {
+            add(FailureId::OTHER_RECORDS, others);
+        }
+    }
+
+    /// Reports a failure to the `TransactionManager`, the metrics and the log.
     fn note_failure(&self, error: &ProduceError) {
         let batch = &self.completion;
-        batch.unseen.add_unread(batch.records(), error, batch.maybe_written());
-
         let partition = TopicPartition::new(Arc::clone(&batch.topic), batch.partition());
         self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
 
@@ -587,7 +647,8 @@ impl Drop for Completer {
 
 /// Gets the result of every record, for interceptors.
 pub trait BatchObserver: Send + Sync + fmt::Debug {
-    /// Called once for each batch, usually on the driver's thread.
+    /// Called once for each batch, before its deliveries get their results, and usually on the
+    /// driver's thread.
     fn batch_completed(&self, batch: &CompletedBatch<'_>);
 }
 
@@ -596,6 +657,7 @@ pub trait BatchObserver: Send + Sync + fmt::Debug {
 pub struct CompletedBatch<'a> {
     completion: &'a BatchCompletion,
     outcome: &'a Outcome,
+    timestamps: &'a [i64],
 }
 
 impl CompletedBatch<'_> {
@@ -620,11 +682,13 @@ impl CompletedBatch<'_> {
         self.completion.maybe_written()
     }
 
-    /// The results of its records, in order. The timestamp is −1 if the topic uses CreateTime,
-    /// because the batch does not store the timestamps of single records.
+    /// The results of its records, in order.
     pub fn outcomes(&self) -> impl Iterator<Item = Result<RecordMetadata, ProduceError>> + '_ {
         let records = self.completion.records.load(Ordering::Relaxed);
-        (0..records).map(|index| self.completion.read(index, self.outcome, NO_TIMESTAMP))
+        (0..records).map(|index| {
+            let timestamp = self.timestamps.get(index as usize).copied().unwrap_or(NO_TIMESTAMP);
+            self.completion.read(index, self.outcome, timestamp)
+        })
     }
 }
 

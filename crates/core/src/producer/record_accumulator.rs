@@ -228,7 +228,8 @@ impl RecordAccumulator {
     }
 
     /// Sets the observer that is called when a batch is delivered or has failed. Call this before
-    /// the first record.
+    /// the first record. Do not use [`append_to_open`](Self::append_to_open) afterwards, because it
+    /// does not keep the timestamps for the observer.
     pub fn set_observer(&self, observer: Arc<dyn BatchObserver>) {
         self.incomplete.set_observer(observer);
     }
@@ -414,6 +415,7 @@ impl RecordAccumulator {
             return Err(AppendError::Closed);
         };
         batch.note_appends(&queue.clock, now);
+        batch.completer.note_timestamp(timestamp);
         let delivery =
             Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
         let must_switch = is_sticky && self.count_sticky(&mut state, appended);

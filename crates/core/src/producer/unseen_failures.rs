@@ -1,10 +1,10 @@
 //! [`UnseenFailures`]: failed records whose error no caller has read.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::ProduceError;
+use super::{BatchCompletion, ProduceError};
 use crate::client::{Completion, RequestManager, Turn};
 use crate::error::Error;
 use crate::sync::{AtomicBool, Mutex, Ordering};
@@ -12,6 +12,9 @@ use crate::time::Instant;
 
 /// The pause between two warnings about the same topic.
 const WARN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The number of unread failures below which they are not merged.
+const MERGE_AT_MIN: usize = 16;
 
 /// Records that were not delivered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,8 +65,52 @@ pub(crate) struct UnseenFailures {
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
     /// Whether `topics` has entries. It lets the driver skip the lock in most turns.
     has_topics: AtomicBool,
-    /// The unread records. This number is exact.
-    unread: Mutex<Option<Undelivered>>,
+    /// The unread records. Their number is exact.
+    unread: Mutex<UnreadFailures>,
+}
+
+/// Identifies the records of a failed batch that have the same error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FailureId {
+    pub(super) batch: u64,
+    /// The index of a record with an error of its own, or [`Self::OTHER_RECORDS`].
+    pub(super) record: u32,
+}
+
+impl FailureId {
+    /// The records that the broker has not named as invalid. Usually these are all records.
+    pub(super) const OTHER_RECORDS: u32 = u32::MAX;
+}
+
+/// Keeps each error until all of its records are read, so that `close` names an error that the
+/// application has not had.
+#[derive(Debug, Default)]
+struct UnreadFailures {
+    failures: BTreeMap<FailureId, UnreadFailure>,
+    /// The number of failures at which those without a delivery are merged.
+    merge_at: usize,
+}
+
+#[derive(Debug)]
+struct UnreadFailure {
+    unread: Undelivered,
+    /// It lives for as long as a delivery can read the error.
+    batch: Weak<BatchCompletion>,
+}
+
+impl UnreadFailures {
+    /// Merges the failures that can never be read into the oldest of them. Otherwise a program that
+    /// drops its deliveries would use more memory with each failed batch.
+    fn merge_abandoned(&mut self) {
+        let mut abandoned = self.failures.extract_if(.., |_, it| it.batch.strong_count() == 0);
+        if let Some((id, mut oldest)) = abandoned.next() {
+            for (_, UnreadFailure { unread, .. }) in abandoned {
+                oldest.unread.records += unread.records;
+                oldest.unread.maybe_written |= unread.maybe_written;
+            }
+            self.failures.insert(id, oldest);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -77,21 +124,39 @@ struct TopicFailures {
 impl UnseenFailures {
     /// Counts failed records. Call this before their deliveries can read the error.
     #[cold]
-    pub(super) fn add_unread(&self, records: usize, error: &ProduceError, maybe_written: bool) {
-        Undelivered::add(&mut self.unread.lock(), records, error, maybe_written);
+    pub(super) fn add_unread(
+        &self,
+        id: FailureId,
+        unread: Undelivered,
+        batch: &Arc<BatchCompletion>,
+    ) {
+        let mut all = self.unread.lock();
+        if all.failures.len() >= all.merge_at.max(MERGE_AT_MIN) {
+            all.merge_abandoned();
+            all.merge_at = 2 * all.failures.len();
+        }
+        all.failures.insert(id, UnreadFailure { unread, batch: Arc::downgrade(batch) });
     }
 
     /// Notes that a caller has read the error of one record.
     #[cold]
-    pub(super) fn remove_unread(&self) {
-        self.unread.lock().take_if(|unread| {
-            unread.records = unread.records.saturating_sub(1);
-            unread.records == 0
-        });
+    pub(super) fn remove_unread(&self, id: FailureId) {
+        let failures = &mut self.unread.lock().failures;
+        let Some(UnreadFailure { unread, .. }) = failures.get_mut(&id) else { return };
+
+        unread.records -= 1;
+        if unread.records == 0 {
+            failures.remove(&id);
+        }
     }
 
+    /// Returns all unread records, with the error of the oldest.
     pub(super) fn unread(&self) -> Option<Undelivered> {
-        self.unread.lock().clone().filter(|unread| unread.records > 0)
+        let mut total = None;
+        for UnreadFailure { unread, .. } in self.unread.lock().failures.values() {
+            Undelivered::add(&mut total, unread.records, &unread.error, unread.maybe_written);
+        }
+        total
     }
 
     /// Counts failed records whose `Delivery` was dropped, for the next warning.
@@ -181,7 +246,9 @@ impl Drop for UnseenFailuresLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::completion::{Delivery, IncompleteBatches, Outcome, Piece};
+    use milena_protocol::ErrorCode;
+
+    use super::super::completion::{Delivery, IncompleteBatches, Outcome, Piece, RefusedRecord};
     use super::*;
 
     fn dropped_records(incomplete: &IncompleteBatches) -> usize {
@@ -237,6 +304,55 @@ mod tests {
             assert_eq!(incomplete.unseen().unread().map(|unread| unread.records), Some(3));
             assert_eq!(dropped_records(&incomplete), after_drop);
         }
+    }
+
+    /// Two batches of three records fail. In the second one, two records have their own errors.
+    #[test]
+    fn accumulator_83_unread_failures_name_an_error_that_was_not_read() {
+        let named =
+            [0, 2].map(|index| RefusedRecord { index, message: Some(format!("{index}").into()) });
+        let refused = Outcome::Refused { code: ErrorCode::INVALID_RECORD, records: named.into() };
+
+        for read_records in 0..1 << 6 {
+            let incomplete = Arc::<IncompleteBatches>::default();
+            let mut deliveries = Vec::new();
+            for outcome in [Outcome::Failed(ProduceError::Closed), refused.clone()] {
+                let completer = incomplete.open("t".into(), 0);
+                completer.set_records(3);
+                let delivery = |index| Delivery::new(Arc::clone(completer.completion()), index, 0);
+                deliveries.extend((0..3).map(delivery));
+                completer.complete(outcome);
+            }
+
+            let mut unread = Vec::new();
+            for (number, mut delivery) in deliveries.into_iter().enumerate() {
+                if read_records & (1 << number) == 0 {
+                    unread.push(delivery);
+                } else {
+                    delivery.result();
+                }
+            }
+
+            let total = incomplete.unseen().unread();
+            let errors: Vec<_> = unread.iter_mut().filter_map(|it| it.result()?.err()).collect();
+            assert_eq!(total.as_ref().map_or(0, |total| total.records), errors.len());
+            assert!(total.is_none_or(|total| errors.contains(&total.error)), "{read_records:06b}");
+        }
+    }
+
+    #[test]
+    fn failures_without_a_delivery_use_limited_memory() {
+        let incomplete = Arc::<IncompleteBatches>::default();
+        let mut first = None;
+        for _ in 0..1_000 {
+            let completer = incomplete.open("t".into(), 0);
+            completer.set_records(1);
+            first.get_or_insert_with(|| Delivery::new(Arc::clone(completer.completion()), 0, 0));
+        }
+
+        assert!(incomplete.unseen().unread.lock().failures.len() <= MERGE_AT_MIN);
+        assert!(first.and_then(|mut first| first.result()).is_some());
+        assert_eq!(incomplete.unseen().unread().map(|unread| unread.records), Some(999));
     }
 
     #[test]

@@ -25,8 +25,8 @@ pub(super) struct Session {
     pub(super) client: u32,
     is_over: AtomicBool,
     on_end: Notify,
-    /// The number of queued records.
-    queued: AtomicU64,
+    /// The number of records that were queued or refused.
+    sent: AtomicU64,
     /// The number of results that the interceptor has seen.
     intercepted: Arc<AtomicU64>,
     /// Deliveries that nothing reads until the producer is closed.
@@ -60,7 +60,7 @@ impl Session {
             client,
             is_over: AtomicBool::new(false),
             on_end: Notify::new(),
-            queued: AtomicU64::new(0),
+            sent: AtomicU64::new(0),
             intercepted,
             unread: Mutex::default(),
         };
@@ -84,13 +84,15 @@ impl Session {
     }
 
     pub(super) fn note_queued(&self, record: RecordId) {
-        self.queued.fetch_add(1, Ordering::Relaxed);
+        self.sent.fetch_add(1, Ordering::Relaxed);
         self.recorder.note_queued(record, self.client);
     }
 
     /// Notes that a call has not queued its record.
     pub(super) fn note_refused(&self, record: RecordId, error: &Error) {
         let _uncharged = AccountGuard::to_nobody();
+        self.sent.fetch_add(1, Ordering::Relaxed);
+
         // The error of `send_all` covers the earlier records too.
         let failure = Failure { maybe_written: false, ..Failure::from(error) };
         self.recorder.note_outcome(record, Outcome::Failed(failure));
@@ -153,10 +155,10 @@ impl Session {
     /// Handles the result of `close`, when all tasks have ended.
     pub(super) fn note_closed(&self, result: &Result<()>) {
         let seen = self.intercepted.load(Ordering::Relaxed);
-        let queued = self.queued.load(Ordering::Relaxed);
-        if self.recorder.plan.has_interceptor && seen != queued {
+        let sent = self.sent.load(Ordering::Relaxed);
+        if self.recorder.plan.has_interceptor && seen != sent {
             self.recorder
-                .report("interceptor", format_args!("it saw {seen} results of {queued} records"));
+                .report("interceptor", format_args!("it saw {seen} results of {sent} records"));
         }
         self.compare("close", result, std::mem::take(&mut self.unread.lock()));
         if result.is_err() {

@@ -6,6 +6,7 @@ mod full_buffer;
 mod linger;
 mod links;
 mod metrics;
+mod observer;
 mod results;
 mod shared_ids;
 mod write_check;
