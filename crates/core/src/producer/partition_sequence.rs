@@ -223,14 +223,25 @@ impl PartitionSequence {
     /// batch before the producer has heard of the new id. With new sequence numbers, that batch
     /// would be written again. So such a sequence goes on, as in Java: the new leader either knows
     /// it, or accepts any start.
+    ///
+    /// In a transaction, the end of the sequence causes an abort. That is right if the former topic
+    /// has acknowledged a record of the transaction, because a commit would lack it. Otherwise all
+    /// of its batches for this partition are still here, so the sequence goes on too. That is the
+    /// usual case for the first transaction after a recreation (behaviour transaction_errors_12).
     pub(crate) fn change_topic(
         &mut self,
         former: Uuid,
         id: Uuid,
         waiting: &mut VecDeque<ProducerBatch>,
         policy: Policy,
+        transaction_started_at: Option<Instant>,
     ) {
-        if self.was_sent_by_name && policy.guarantee == Guarantee::Idempotent {
+        let is_transaction_intact = transaction_started_at.is_some_and(|started_at| {
+            self.last_acknowledgement.is_none_or(|last| last.at < started_at)
+        });
+        let may_be_in_new_log = self.was_sent_by_name && policy.guarantee == Guarantee::Idempotent;
+
+        if is_transaction_intact || may_be_in_new_log {
             self.is_probing = true;
         } else if !former.is_zero() && self.identity.is_some() {
             self.former_topic_id = self.former_topic_id.or(Some(former));

@@ -291,10 +291,11 @@ impl PartitionState {
     }
 
     /// Sets the topic's id. A different id means that the topic was recreated with a new log.
-    pub(crate) fn set_topic_id(&mut self, id: Uuid, policy: Policy) {
+    pub(crate) fn set_topic_id(&mut self, id: Uuid, policy: Policy, state: &ProducerState) {
         if !id.is_zero() && id != self.topic_id {
             let former = std::mem::replace(&mut self.topic_id, id);
-            self.sequence.change_topic(former, id, &mut self.waiting, policy);
+            let started_at = state.transaction.started_at;
+            self.sequence.change_topic(former, id, &mut self.waiting, policy, started_at);
         }
     }
 

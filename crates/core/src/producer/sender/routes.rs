@@ -10,6 +10,7 @@ use super::turn::SenderTurn;
 use crate::cluster::Cluster;
 use crate::metadata::RefreshReason;
 use crate::network::NodeId;
+use crate::producer::ProducerState;
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::partition_state::{PartitionState, Partitions};
 use crate::producer::policy::Policy;
@@ -140,7 +141,7 @@ impl Routes {
         let policy = turn.settings.policy;
         for id in unrouted {
             let Some(partition) = partitions.expected_mut(*id) else { continue };
-            copy_metadata(partition, turn.client.metadata.cluster(), policy);
+            copy_metadata(partition, turn.client.metadata.cluster(), policy, turn.state);
             // A new topic id may have ended the partition's sequence.
             partition.resolve(policy, turn.state);
 
@@ -225,11 +226,16 @@ impl Routes {
 }
 
 /// Gives a partition the topic id, the leader and the leader epoch that it has in `cluster`.
-fn copy_metadata(partition: &mut PartitionState, cluster: &Cluster, policy: Policy) {
+fn copy_metadata(
+    partition: &mut PartitionState,
+    cluster: &Cluster,
+    policy: Policy,
+    state: &ProducerState,
+) {
     if let Some(topic) = cluster.topic(&partition.queue.topic)
         && let Some(info) = topic.partition(partition.queue.partition)
     {
-        partition.set_topic_id(topic.id, policy);
+        partition.set_topic_id(topic.id, policy, state);
         partition.leader = info.leader;
         partition.leader_epoch = info.leader_epoch;
     } else {

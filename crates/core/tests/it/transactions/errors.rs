@@ -141,6 +141,16 @@ fn transaction_errors_02_recreated_topic_is_abortable() {
 }
 
 #[test]
+fn transaction_errors_12_topic_that_was_recreated_before_the_transaction_aborts_nothing() {
+    let mut test = TransactionTest::ready(2);
+    test.transact(0);
+    test.harness.advance(secs(1));
+
+    test.harness.peer.cluster.create("t", &[1, 2, 3]);
+    assert_eq!(test.transact(0), (4, 1, 0));
+}
+
+#[test]
 fn transaction_errors_03_fatal_errors_end_the_producer() {
     let always = [
         ErrorCode::PRODUCER_FENCED,
