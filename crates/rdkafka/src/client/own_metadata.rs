@@ -14,11 +14,6 @@ use milena_protocol::messages::metadata_response::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 
-/// The most refreshes after one lookup. One is not always enough, because the client believes only
-/// a second response that a topic is gone. And the two may never agree, because the lookup's answer
-/// can itself be outdated.
-const REFRESHES_MAX: usize = 3;
-
 pub(crate) struct OwnMetadata {
     pub(crate) watch: MetadataWatch,
     /// Whether the client follows all topics of the cluster, as a subscription to a pattern does.
@@ -37,15 +32,13 @@ impl OwnMetadata {
     /// Refreshes the metadata if the answer of a lookup differs from it. `is_complete` says whether
     /// the lookup was for all topics.
     pub(super) async fn catch_up(&self, answer: &MetadataResponse, is_complete: bool) {
-        for _ in 0..REFRESHES_MAX {
-            let view = self.watch.view();
-            let is_outdated = answer.topics.iter().any(|topic| self.has_changed(topic, &view))
-                || (is_complete && has_deleted_topic(&view, answer));
-            if !is_outdated {
-                return;
-            }
+        let view = self.watch.view();
+        let is_outdated = answer.topics.iter().any(|topic| self.has_changed(topic, &view))
+            || (is_complete && has_deleted_topic(&view, answer));
 
-            refresh(&self.watch).await;
+        if is_outdated {
+            // The lookup itself has succeeded. The client's own calls report why it cannot refresh.
+            _ = self.watch.refresh().await;
         }
     }
 
@@ -81,12 +74,4 @@ fn has_deleted_topic(view: &MetadataView, all_topics: &MetadataResponse) -> bool
     let existing: BTreeSet<&str> =
         all_topics.topics.iter().filter_map(|topic| topic.name.as_deref()).collect();
     view.cluster.topics().any(|topic| !existing.contains(&*topic.name))
-}
-
-/// Requests a refresh, and waits for the next response. That may still be the response to an
-/// earlier request.
-async fn refresh(watch: &MetadataWatch) {
-    let version = watch.view().version;
-    watch.refresh();
-    watch.changed(version).await;
 }

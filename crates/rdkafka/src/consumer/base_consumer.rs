@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use milena::consumer::GroupMembershipOperation;
 use milena::{GroupConsumer, TopicPartition};
 use milena_core::consumer::group::{GroupEvent, RebalanceEvent, RecordOffsets};
+use milena_core::metadata::check_topic_name;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -454,6 +455,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         if self.client.is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
+
+        let checked = added.offsets().try_for_each(|(name, _)| check_topic_name(&name.topic));
+        checked.map_err(|error| KafkaError::Subscription(error.to_string()))?;
 
         // After `unsubscribe`, the group must take its partitions back before the program can
         // assign partitions manually.

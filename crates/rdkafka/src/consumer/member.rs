@@ -11,6 +11,7 @@ use milena::consumer::{GroupControl, GroupMembershipOperation, GroupMetadata};
 use milena::{ErrorCode, GroupConsumer, TopicPartition, engines};
 use milena_core::consumer::group::{GroupEvent, GroupHandle, GroupProtocol, TopicSelection};
 use milena_core::consumer::{CommitTrigger, Handling};
+use milena_core::metadata::{RequestMark, check_topic_name};
 use parking_lot::Mutex;
 use regex_lite::Regex;
 use tokio::runtime::Handle;
@@ -35,6 +36,8 @@ pub(super) struct ConsumerCore {
     pub(super) assignment: Mutex<Assignment>,
     pub(super) main_queue: FetchQueue,
     pub(super) subscription: Mutex<Vec<String>>,
+    /// When `subscription` changed. Responses to earlier requests say nothing about its topics.
+    subscribed_at: Mutex<RequestMark>,
     pub(super) events: Arc<EventQueue>,
     pub(super) runtime: Handle,
     pub(super) commits: watch::Sender<PendingCommits>,
@@ -76,6 +79,7 @@ impl ConsumerCore {
             assignment,
             main_queue: FetchQueue::new(None, Arc::clone(&client.events.notifier)),
             subscription: Mutex::default(),
+            subscribed_at: Mutex::default(),
             events: Arc::clone(&client.events),
             runtime: client.runtime.clone(),
             commits: watch::Sender::default(),
@@ -217,8 +221,8 @@ impl ConsumerCore {
             let view = self.metadata.watch.view();
 
             let is_missing = |topic: &&String| {
-                view.topic_errors.get(topic.as_str())
-                    == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+                view.topic_error_since(topic, *self.subscribed_at.lock())
+                    == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
             };
             let missing: BTreeSet<_> =
                 self.subscription.lock().iter().filter(is_missing).cloned().collect();
@@ -293,6 +297,7 @@ impl ConsumerCore {
     }
 
     fn set_subscription(&self, topics: &[&str], selection: Option<TopicSelection>) {
+        *self.subscribed_at.lock() = self.group().consumer().metadata().mark();
         *self.subscription.lock() = topics.iter().map(|&topic| topic.to_owned()).collect();
         self.metadata.set_has_all_topics(matches!(selection, Some(TopicSelection::Matching(_))));
         self.group().set_leave_operation(self.leave_operation());
@@ -417,6 +422,7 @@ fn selection_of(topics: &[&str]) -> Result<TopicSelection, String> {
     if topics.is_empty() || topics.contains(&"") {
         return Err("a subscription needs topics, and their names must not be empty".to_owned());
     }
+    topics.iter().copied().try_for_each(check_topic_name).map_err(|error| error.to_string())?;
 
     let names: BTreeSet<Arc<str>> = topics.iter().map(|&topic| topic.into()).collect();
     let patterns = topics.iter().filter(|topic| topic.starts_with('^')).map(|pattern| {
