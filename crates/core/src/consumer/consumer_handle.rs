@@ -114,9 +114,8 @@ impl ConsumerHandle {
 
     /// Gives a partition its own queue, which outlasts reassignments. Its records are then returned
     /// only by a [poll](Self::poll_outcome) for that partition. `waker` is woken whenever the queue
-    /// stops being empty, and passing `None` removes the queue. The partition must not be polled
-    /// during this call.
-    pub fn set_queue(&self, partition: &TopicPartition, waker: Option<Waker>) {
+    /// stops being empty. The partition must not be polled during this call.
+    pub fn set_queue(&self, partition: &TopicPartition, waker: Waker) {
         self.buffer.set_queue(partition, waker);
         self.client.signal().notify();
     }

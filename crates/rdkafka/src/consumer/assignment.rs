@@ -56,7 +56,7 @@ impl SplitQueue {
     /// read.
     fn new(core: &ConsumerHandle, name: &TopicPartition) -> Self {
         let queue = FetchQueue::new(Some(name.clone()), Arc::default());
-        core.set_queue(name, Some(Arc::clone(&queue.notifier).into()));
+        core.set_queue(name, Arc::clone(&queue.notifier).into());
         Self { queue: Arc::new(queue), handles: 0 }
     }
 }

@@ -93,13 +93,10 @@ impl FetchBuffer {
         });
     }
 
-    /// Gives one partition its own reader, or returns it to the shared one.
-    pub(in crate::consumer) fn set_queue(&self, partition: &TopicPartition, waker: Option<Waker>) {
+    /// Gives one partition its own reader.
+    pub(in crate::consumer) fn set_queue(&self, partition: &TopicPartition, waker: Waker) {
         self.with(|state| {
-            match waker {
-                Some(waker) => state.own_readers.queues.insert(partition.clone(), waker),
-                None => state.own_readers.queues.remove(partition),
-            };
+            state.own_readers.queues.insert(partition.clone(), waker);
             if let Some(buffered) = state.partitions.get_mut(partition) {
                 buffered.end_lease();
             }

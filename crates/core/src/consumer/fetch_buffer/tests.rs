@@ -394,7 +394,7 @@ fn buffer_counts_its_partitions_and_queued_records() {
 #[test]
 fn rdkafka_17_shared_reader_yields_to_a_full_queue_until_it_waits() {
     let (buffer, [id, _]) = buffer();
-    buffer.set_queue(&partition(0), Some(Waker::noop().clone()));
+    buffer.set_queue(&partition(0), Waker::noop().clone());
     buffer.room(1, 1);
     (0..13).for_each(|offset| assert!(buffer.push(id, 1, fetched(0, offset))));
     for is_behind in [true, false] {
