@@ -75,7 +75,7 @@ pub(super) async fn consume(
     }
 
     let mut consumer = subscribe(cluster, group, args, member.clone())?;
-    let reading = member.read(&mut consumer, printer, args.exits_at_end());
+    let reading = Box::pin(member.read(&mut consumer, printer, args.exits_at_end()));
     let read = read_until_stopped(reading, args, stop).await;
 
     // This revokes the partitions, and the listener commits.

@@ -63,7 +63,8 @@ pub(super) async fn consume(
         setting(global, args, "max.poll.interval.ms").and_then(|millis| millis.parse().ok());
     let max_poll_interval = millis.map_or(POLL_INTERVAL_MAX, Duration::from_millis);
     let member = ShareMember { admin, group, args, max_poll_interval };
-    let read = read_until_stopped(member.read(&mut consumer, printer), args, stop).await;
+    let reading = Box::pin(member.read(&mut consumer, printer));
+    let read = read_until_stopped(reading, args, stop).await;
 
     let closed = consumer.close(CLOSE_TIMEOUT).await;
     let outcome = read?;
