@@ -226,8 +226,9 @@ impl PartitionSequence {
     ///
     /// In a transaction, the end of the sequence causes an abort. That is right if the former topic
     /// has acknowledged a record of the transaction, because a commit would lack it. Otherwise all
-    /// of its batches for this partition are still here, so the sequence goes on too. That is the
-    /// usual case for the first transaction after a recreation (behaviour transaction_errors_12).
+    /// of its batches for this partition are still here, so the sequence goes on too, unless one
+    /// that is in flight is yet acknowledged. That is the usual case for the first transaction
+    /// after a recreation (behaviour transaction_errors_12).
     pub(crate) fn change_topic(
         &mut self,
         former: Uuid,
@@ -243,13 +244,20 @@ impl PartitionSequence {
 
         if is_transaction_intact || may_be_in_new_log {
             self.is_probing = true;
-        } else if !former.is_zero() && self.identity.is_some() {
-            self.former_topic_id = self.former_topic_id.or(Some(former));
-            self.invalidate();
+        } else {
+            self.end_with_topic(former);
         }
 
         if self.identity.is_none() {
             self.restore_former_sequence(id, waiting, policy);
+        }
+    }
+
+    /// Ends the sequence, because it belongs to a deleted topic with this id.
+    pub(crate) fn end_with_topic(&mut self, former: Uuid) {
+        if !former.is_zero() && self.identity.is_some() {
+            self.former_topic_id = self.former_topic_id.or(Some(former));
+            self.invalidate();
         }
     }
 

@@ -94,7 +94,7 @@ impl PartitionState {
     /// the action, because some actions also concern the metadata or other partitions.
     pub(crate) fn end_attempt(
         &mut self,
-        InFlightBatch { node, mut batch, .. }: InFlightBatch,
+        InFlightBatch { node, topic_id, mut batch, .. }: InFlightBatch,
         result: &AttemptResult,
         context: &mut AttemptContext<'_>,
     ) -> Action {
@@ -118,6 +118,12 @@ impl PartitionState {
             Action::Complete => {
                 context.state.id_requests.failures = 0;
                 self.acknowledge(&batch, result.for_records(&batch, action), node, context.now);
+
+                // The topic was recreated while the batch was in flight, so the deleted topic may
+                // be the one that has it. The transaction must not go on in the new one.
+                if context.state.is_transactional() && topic_id != self.topic_id {
+                    self.sequence.end_with_topic(topic_id);
+                }
             }
             Action::Retry | Action::ConfirmLeader => {
                 batch.retry_at = context.now + retry_pause(&batch, result.code(), context);

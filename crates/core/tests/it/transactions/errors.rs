@@ -2,6 +2,8 @@
 
 use milena_core::config::Compatibility;
 
+use milena_core::metadata::RefreshReason;
+
 use super::*;
 use crate::support::Reach;
 use crate::support::producer::config;
@@ -148,6 +150,26 @@ fn transaction_errors_12_topic_that_was_recreated_before_the_transaction_aborts_
 
     test.harness.peer.cluster.create("t", &[1, 2, 3]);
     assert_eq!(test.transact(0), (4, 1, 0));
+}
+
+#[test]
+fn transaction_errors_12_late_acknowledgement_of_the_former_topic_aborts() {
+    for version in [1, 2] {
+        let mut test = TransactionTest::ready(version);
+        test.inject(Produce, Slow(secs(20)));
+        test.begin();
+        let first = test.send_now(0, "in the former topic");
+        test.harness.advance(ms(100));
+
+        let id = test.harness.peer.cluster.create("t", &[1, 2, 3]).id;
+        test.shared.metadata().request_update(RefreshReason::Requested);
+        test.harness.advance(secs(10));
+        assert_eq!(test.shared.metadata().view().cluster.topic_id("t"), Some(id));
+
+        test.send(0, "in the new topic");
+        test.outcome(first).expect("the former topic has written it");
+        assert_fails(test.commit(), "deleted and recreated");
+    }
 }
 
 #[test]
