@@ -187,6 +187,26 @@ async fn metadata_74_first_poll_succeeds_once_the_acl_is_granted() -> TestResult
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn metadata_74_new_subscription_does_not_return_the_refusal_of_an_earlier_one() -> TestResult
+{
+    let fixture = Fixture::start(1).await?;
+    fixture.write(1).await?;
+    fixture.set_denied(true).await?;
+
+    // The first refresh may end before the driver has seen the subscription.
+    let mut member = fixture.member("earliest")?;
+    member.subscribe([TOPIC])?;
+    for _ in 0..3 {
+        member.metadata().refresh().await?;
+    }
+
+    fixture.set_denied(false).await?;
+    member.subscribe([TOPIC])?;
+    assert_eq!(first_offset(member.poll()).await?, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_76_refresh_returns_the_present_state_beside_another_lookup() -> TestResult {
     let fixture = Fixture::start(3).await?;
     let producer = fixture.producer()?;

@@ -213,6 +213,21 @@ pub(crate) fn topic_refused(topic: &Arc<str>, code: ErrorCode) -> Error {
     Error::from_code(code).in_topic(topic).context(format!("cannot subscribe to topic `{topic}`"))
 }
 
+/// Whether an error says that the brokers refuse or lack a subscribed topic. A new subscription
+/// drops those that no poll has returned yet, because their cause may have ended. If it has not,
+/// the next response reports it again (behaviour metadata_74).
+pub(crate) fn is_refusal_of_subscription(error: &Error) -> bool {
+    let concerns_topic = matches!(
+        error.code(),
+        Some(
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                | ErrorCode::INVALID_TOPIC_EXCEPTION
+                | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        )
+    );
+    concerns_topic && error.partition().is_none() && !error.is_fatal()
+}
+
 pub(crate) fn topic_id_missing(topic: &Arc<str>) -> Error {
     let text = format!(
         "cannot read topic `{topic}`: this kind of group assigns partitions by topic id, but the \

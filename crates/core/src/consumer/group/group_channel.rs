@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::callback_state::CallbackState;
 use super::{GroupMetadata, TopicSelection};
 use crate::cluster::TopicPartition;
+use crate::consumer::errors;
 use crate::consumer::processing::ProcessorWatch;
 use crate::consumer::{FetchBuffer, FetchedBatches};
 use crate::error::{Error, Result};
@@ -149,6 +150,11 @@ impl ChannelState {
     /// poll.
     pub(super) fn take_error(&mut self) -> Option<Error> {
         self.errors.pop_front_if(|error| !error.is_fatal()).or_else(|| self.errors.front().cloned())
+    }
+
+    /// Drops the errors that concern the topics of an earlier subscription.
+    pub(super) fn forget_refused_topics(&mut self) {
+        self.errors.retain(|error| !errors::is_refusal_of_subscription(error));
     }
 
     /// Whether the member has left its group, and no new subscription is waiting for the driver.

@@ -139,6 +139,7 @@ impl GroupHandle {
         state.subscription.selection = selection;
         state.subscription.version += 1;
         state.polls.has_begun = false;
+        state.forget_refused_topics();
         drop(state);
 
         self.channel.hide_unsubscribed();

@@ -96,6 +96,7 @@ impl ShareHandle {
     pub fn subscribe(&self, topics: BTreeSet<Arc<str>>) {
         self.change(|buffer| {
             buffer.topics = Arc::new(topics.into_iter().collect());
+            buffer.errors.retain(|error| !errors::is_refusal_of_subscription(error));
             buffer.must_leave |= buffer.topics.is_empty();
             buffer.enter(if buffer.topics.is_empty() { SharePhase::Idle } else { buffer.phase });
         });

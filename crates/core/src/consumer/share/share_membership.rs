@@ -45,7 +45,7 @@ pub(super) struct ShareMembership {
     /// None outside of the group.
     epoch: Option<i32>,
     topics: Arc<BTreeSet<Arc<str>>>,
-    /// When `topics` changed. Responses to earlier metadata requests cannot refuse them.
+    /// The last call of `subscribe`. Responses to earlier metadata requests cannot refuse it.
     subscribed_at: RequestMark,
     missing_topics: MissingTopics,
     topic_ids: TopicIdCheck,
@@ -318,10 +318,13 @@ impl RequestManager<ShareState> for ShareMembership {
         }
 
         if self.topics != buffer.topics {
-            self.topics = Arc::clone(&buffer.topics);
-            self.subscribed_at = turn.client.metadata.mark();
             self.heartbeat_at = turn.now;
             self.interval = FIRST_INTERVAL;
+        }
+        // Each call of `subscribe` makes a new set, even for the same topics.
+        if !Arc::ptr_eq(&self.topics, &buffer.topics) {
+            self.topics = Arc::clone(&buffer.topics);
+            self.subscribed_at = turn.client.metadata.mark();
         }
 
         let phase = buffer.phase;

@@ -271,6 +271,13 @@ impl Subscriber {
             return expect_refusal(described, &[ErrorKind::NotAuthorized], &call);
         }
 
+        // No poll returns this refusal, and the next subscription must not either.
+        if is_denied && self.rng.one_in(2) {
+            self.consumer.subscribe([topic]).or_violation(&call)?;
+            sleep(self.rng.time(ms(0), ms(1_500))).await;
+            return self.consumer.unsubscribe().await.or_violation(&call);
+        }
+
         if !is_denied {
             cluster.write(&TopicPartition::new(topic, 0), 1).await?;
         }
