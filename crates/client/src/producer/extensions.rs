@@ -1,6 +1,7 @@
 //! [`ProducerInterceptor`] and [`Partitioner`]: code of the program that is called for every
 //! record.
 
+use std::cell::Cell;
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -11,6 +12,11 @@ use milena_core::record::{Record, RecordMetadata};
 use milena_protocol::records::{Header, Headers};
 
 use crate::error::{Error, Result};
+
+thread_local! {
+    /// Whether this thread is in a call of `on_acknowledgement`.
+    static IS_REPORTING: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Is called for every record of a producer, when it is sent and when it is acknowledged or has
 /// failed. Use it for tracing and audits.
@@ -39,8 +45,8 @@ pub trait ProducerInterceptor: Send + Sync + Debug {
     /// delivery or a `flush` returns. It runs on the client's own thread, so it must not block.
     ///
     /// If `send` or `try_send` refuses the record, even with `WouldBlock`, it calls this on the
-    /// caller's thread. A `send` that is dropped while it waits has no result, so it calls only
-    /// [`on_send`](Self::on_send).
+    /// caller's thread, unless this method itself has sent the record. A `send` that is dropped
+    /// while it waits has no result, so it calls only [`on_send`](Self::on_send).
     fn on_acknowledgement(
         &self,
         _record: &RecordInfo<'_>,
@@ -96,16 +102,24 @@ impl Interceptors {
 
     /// Reports a record that was not queued.
     pub(super) fn report_refusal(&self, record: &Record<'_>, error: &Error) {
+        // An interceptor may send a record about each failure. If that one is refused too, telling
+        // the interceptor would recurse until the stack overflows.
+        if IS_REPORTING.get() {
+            return;
+        }
+
         self.report(&RecordInfo { topic: record.topic, partition: record.partition }, Err(error));
     }
 
     fn report(&self, record: &RecordInfo<'_>, outcome: Result<&RecordMetadata, &Error>) {
+        let was_reporting = IS_REPORTING.replace(true);
         for interceptor in &self.0 {
             let call = || interceptor.on_acknowledgement(record, outcome);
             if catch_unwind(AssertUnwindSafe(call)).is_err() {
                 tracing::warn!(?interceptor, "a producer's interceptor panicked");
             }
         }
+        IS_REPORTING.set(was_reporting);
     }
 }
 

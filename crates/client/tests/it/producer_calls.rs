@@ -104,6 +104,35 @@ async fn accumulator_84_interceptor_gets_the_error_of_a_refused_record() -> Test
     Ok(())
 }
 
+/// Sends a record about each failure through its own producer, and counts its calls.
+#[derive(Clone, Debug, Default)]
+struct FailureReporter(Arc<Mutex<(Option<Producer>, usize)>>);
+
+impl ProducerInterceptor for FailureReporter {
+    fn on_acknowledgement(&self, _: &RecordInfo<'_>, _: Result<&RecordMetadata, &Error>) {
+        let mut state = self.0.lock().expect("no panic");
+        state.1 += 1;
+        let producer = state.0.clone();
+        drop(state);
+
+        let report = Record::to("t").value("failed");
+        let _refused = producer.map(|producer| producer.try_send(report));
+    }
+}
+
+#[tokio::test]
+async fn accumulator_84_interceptor_is_not_told_of_the_refusal_of_its_own_record() -> TestResult {
+    let cluster = start_cluster().await?;
+    let reporter = FailureReporter::default();
+    let producer = Producer::builder(cluster.bootstrap()).interceptor(reporter.clone()).build()?;
+    reporter.0.lock().expect("no panic").0 = Some(producer.clone());
+    producer.close(LIMIT).await?;
+
+    producer.try_send(Record::to("t").value("late")).expect_err("the producer is closed");
+    assert_eq!(std::mem::take(&mut *reporter.0.lock().expect("no panic")).1, 1);
+    Ok(())
+}
+
 #[tokio::test]
 async fn refused_records_count_as_errors_unless_they_would_block() -> TestResult {
     let cluster = start_cluster().await?;
