@@ -207,7 +207,8 @@ impl Deliveries {
     ///
     /// # Errors
     /// The error of the first record that was not delivered. It is returned when all records have a
-    /// result. Further failures, and all of them if this future is dropped, are logged and left to
+    /// result. Its text says how many have failed, and [`Error::maybe_written`] holds for all of
+    /// them. If this future is dropped, the failures are logged and left to
     /// [`Producer::close`](crate::Producer::close).
     pub async fn all(mut self) -> Result<()> {
         // Read no result before the last wait is over. A failure that was read counts as seen, so
@@ -216,10 +217,21 @@ impl Deliveries {
             poll_fn(|cx| delivery.poll_complete(cx)).await;
         }
 
-        while let Some(result) = self.try_next() {
-            result?;
+        let mut errors = std::iter::from_fn(|| self.try_next()).filter_map(Result::err);
+        let Some(mut first) = errors.next() else { return Ok(()) };
+
+        let mut count = 1;
+        for error in errors {
+            count += 1;
+            if error.maybe_written() {
+                first = first.with_maybe_written(true);
+            }
         }
-        Ok(())
+
+        if count > 1 {
+            first = first.context(format!("{count} records were not delivered; the first one"));
+        }
+        Err(first)
     }
 
     fn poll_oldest(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RecordMetadata>>> {

@@ -50,23 +50,29 @@ async fn accumulator_83_cancelled_all_leaves_its_failures_to_close() -> TestResu
 #[tokio::test]
 async fn accumulator_83_close_names_the_failure_that_was_not_returned() -> TestResult {
     let cluster = start_cluster().await?;
-    for awaits_all in [false, true] {
-        for partitions in [[0, 1], [1, 0]] {
-            let producer = Producer::builder(cluster.bootstrap()).linger(LIMIT).build()?;
-            let mut deliveries = fail_records(&producer, &partitions).await?;
+    for partitions in [[0, 1], [1, 0]] {
+        let producer = Producer::builder(cluster.bootstrap()).linger(LIMIT).build()?;
+        let mut deliveries = fail_records(&producer, &partitions).await?;
 
-            let handled = if awaits_all {
-                deliveries.all().await
-            } else {
-                deliveries.next().await.ok_or("no delivery")?.map(drop)
-            };
-            let unseen = producer.close(LIMIT).await;
+        let handled = deliveries.next().await.ok_or("no delivery")?.map(drop);
+        let unseen = producer.close(LIMIT).await;
 
-            let named = [handled, unseen].map(|result| result.err()?.partition());
-            assert_eq!(named, partitions.map(Some));
-        }
+        let named = [handled, unseen].map(|result| result.err()?.partition());
+        assert_eq!(named, partitions.map(Some));
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn accumulator_83_error_of_all_stands_for_all_of_its_failures() -> TestResult {
+    let cluster = start_cluster().await?;
+    let producer = Producer::builder(cluster.bootstrap()).linger(LIMIT).build()?;
+    let deliveries = fail_records(&producer, &[1, 0]).await?;
+
+    let error = deliveries.all().await.expect_err("both have failed");
+    assert_eq!((error.kind(), error.partition()), (ErrorKind::RecordTooLarge, Some(1)));
+    assert!(error.to_string().starts_with("2 records were not delivered"), "{error}");
+    Ok(producer.close(LIMIT).await?)
 }
 
 /// Notes each call: `None` for `on_send`, and the error for `on_acknowledgement`.
