@@ -1,7 +1,6 @@
 //! What each error of each request leads to.
 
 use milena_core::config::Compatibility;
-
 use milena_core::metadata::RefreshReason;
 
 use super::*;
