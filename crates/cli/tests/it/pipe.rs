@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::process::ChildStdout;
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::support::{Running, Sandbox, words};
+use crate::support::{LIMIT, Running, Sandbox, words};
 
 /// One poll, which is several times as large as a pipe.
 const RECORDS: usize = 400;
@@ -57,7 +59,7 @@ impl Topic {
     /// Returns the records that a group has not finished.
     fn rest(&self, group: &str) -> Vec<usize> {
         let printed = self.sandbox.ok(&words(&format!("consume t -e {group}")));
-        parse_numbers(&printed)
+        printed.lines().map(parse_number).collect()
     }
 }
 
@@ -76,20 +78,16 @@ impl Reader {
         true
     }
 
-    /// Reads the rest of the output. Returns the exit code and all numbers.
-    fn finish(mut self) -> (Option<i32>, Vec<usize>) {
+    /// Reads the rest of the output, and returns all numbers.
+    fn finish(mut self) -> Vec<usize> {
         while self.read_line() {}
-        (self.consumer.finish().status.code(), self.numbers)
+        self.numbers
     }
 }
 
 fn parse_number(line: &str) -> usize {
     assert_eq!(line.len(), 1_000, "a line is cut");
     line.parse().unwrap()
-}
-
-fn parse_numbers(printed: &str) -> Vec<usize> {
-    printed.lines().map(parse_number).collect()
 }
 
 #[track_caller]
@@ -136,35 +134,53 @@ fn command_11_reader_that_stops_leaves_the_records_to_other_members() {
         let mut numbers = topic.rest(group);
         assert!(numbers.contains(&(RECORDS - 1)), "{group}");
 
-        numbers.extend(pager.finish().1);
+        numbers.extend(pager.finish());
         assert_eq!(BTreeSet::from_iter(numbers).len(), RECORDS, "{group}");
     }
 }
 
 /// The slow member is in the middle of a poll when it has to give up partitions.
-#[tokio::test]
-async fn command_11_rebalance_during_a_poll_neither_skips_nor_repeats_a_record() {
+#[test]
+fn command_11_rebalance_during_a_poll_neither_skips_nor_repeats_a_record() {
     for protocol in [
         "partition.assignment.strategy=range -X heartbeat.interval.ms=100",
         "partition.assignment.strategy=cooperative-sticky -X heartbeat.interval.ms=100",
         "group.protocol=consumer",
     ] {
         let topic = Topic::new(2, QUICK_HEARTBEATS);
-        let options = format!("-e {GROUP} -X {protocol}");
-        let mut slow = topic.consume(&options);
-        let second = topic.sandbox.start(&words(&format!("consume t {options}")));
-        let second = std::thread::spawn(move || parse_numbers(&second.finish().ok()));
+        let options = format!("{GROUP} -X {protocol}");
+        let Reader { consumer: slow, lines: slow_lines, mut numbers } = topic.consume(&options);
+        let mut second = topic.sandbox.start(&words(&format!("consume t {options}")));
+        let second_lines = second.lines();
 
-        let mut pace = tokio::time::interval(PACE);
-        while !second.is_finished() && slow.read_line() {
-            pace.tick().await;
+        let (slow_sender, printed) = mpsc::channel();
+        let second_sender = slow_sender.clone();
+        let (has_begun, second_has_begun) = mpsc::channel();
+        thread::spawn(move || {
+            for line in second_lines {
+                second_sender.send(line).unwrap();
+                _ = has_begun.send(());
+            }
+        });
+
+        // The first reader is slow only until the second member has got a partition.
+        thread::spawn(move || {
+            let mut is_slow = true;
+            for line in slow_lines {
+                slow_sender.send(line.unwrap()).unwrap();
+                is_slow = is_slow && second_has_begun.recv_timeout(PACE).is_err();
+            }
+        });
+
+        while numbers.len() < RECORDS {
+            numbers.push(parse_number(&printed.recv_timeout(LIMIT).expect("a further record")));
         }
 
-        // Both members can end while a partition is moving, so a third one reads what is left.
-        let (code, numbers) = slow.finish();
-        let all = [numbers, second.join().unwrap(), topic.rest(&format!("{GROUP} -X {protocol}"))];
-        assert_eq!(code, Some(0), "{protocol}");
-        assert_each_record_once(all.concat(), protocol);
+        // A member that left the group would begin another rebalance.
+        slow.kill();
+        second.kill();
+        numbers.extend(printed.iter().map(|line| parse_number(&line)));
+        assert_each_record_once(numbers, protocol);
     }
 }
 
