@@ -174,7 +174,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
         // A static member that closes before a poll has completed its `unsubscribe` remains in the
         // group, as in librdkafka. Many programs end like that, and restart without a rebalance.
-        let operation = if must_revoke {
+        //
+        // That needs partitions, because only their revocation makes the member wait for a poll. A
+        // member without any is already leaving, and must do so even if this close is faster.
+        let operation = if has_partitions {
             GroupMembershipOperation::Default
         } else {
             self.core.leave_operation()

@@ -527,6 +527,29 @@ fn rdkafka_69_static_member_remains_when_it_closes() {
     assert_eq!(member_ids(&cluster), first);
 }
 
+/// The close follows the `unsubscribe` so soon that the member may not have left yet. That must not
+/// change the result, so the test has several rounds.
+#[test]
+fn rdkafka_69_static_member_without_partitions_leaves_when_it_unsubscribes_and_closes() {
+    let cluster = TestCluster::new(1, 1);
+    let owner = member::<Recorder>(&cluster, "t", &STATIC_MEMBER);
+    wait_for_partitions(&owner, 1);
+    let only_owner = member_ids(&cluster);
+
+    for _ in 0..6 {
+        let properties = [("group.instance.id", "standby"), STATIC_MEMBER[1]];
+        let standby = member::<Hooks>(&cluster, "t", &properties);
+        assert_eventually(|| {
+            assert!(owner.poll(SHORT).is_none() && standby.poll(SHORT).is_none());
+            standby.context().empty_assignments.load(Ordering::SeqCst) > 0
+        });
+
+        standby.unsubscribe();
+        drop(standby);
+        assert_eventually(|| owner.poll(SHORT).is_none() && member_ids(&cluster) == only_owner);
+    }
+}
+
 /// Records the arguments of the commit callback.
 #[derive(Default)]
 struct CommitResults(parking_lot::Mutex<Vec<(Result<(), KafkaError>, TopicPartitionList)>>);

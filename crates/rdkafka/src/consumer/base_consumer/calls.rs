@@ -115,7 +115,7 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Leaves the group. The next poll revokes the partitions.
     ///
-    /// A static member leaves too, unless it is closed before that poll, or has
+    /// A static member leaves too, unless it has partitions and is closed before that poll, or has
     /// `group.protocol=consumer`.
     fn unsubscribe(&self) {
         self.base_consumer().core.unsubscribe();
