@@ -356,7 +356,6 @@ impl ConsumerCore {
         self.start_deferred_commits(assignment);
         self.auto_commit(assignment, CommitTrigger::Unassignment, &is_removed);
         assignment.partitions.retain(|name, _| !is_removed(name));
-        assignment.missing.remove(&is_removed);
 
         let added = Vec::from_iter(added.offsets().filter(|(name, _)| name.partition >= 0));
         for &(name, start) in &added {
@@ -364,6 +363,9 @@ impl ConsumerCore {
             let assigned = AssignedPartition { start, totals: Arc::default() };
             assignment.partitions.insert(name.clone(), assigned);
         }
+
+        // Only now, so that a partition which this call has added again keeps its watch.
+        assignment.missing.retain(|name| !is_managed && assignment.partitions.contains_key(name));
 
         if !is_managed {
             let view = self.metadata.watch.view();

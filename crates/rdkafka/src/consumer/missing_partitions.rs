@@ -1,7 +1,7 @@
 //! [`MissingPartitions`]: the errors for manually assigned partitions that do not exist.
 //!
 //! Milena's consumer waits for such a partition, and reads it as soon as it exists. It does that
-//! here too, but the program also gets librdkafka's errors, at the same times. Otherwise a tool
+//! here too, but the program also gets librdkafka's errors, at similar times. Otherwise a tool
 //! that reads to the end of a misspelled topic would wait forever.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,7 +12,7 @@ use milena::{ErrorCode, TopicPartition};
 
 use crate::error::{RDKafkaError, RDKafkaErrorCode};
 
-/// How often a missing topic is reported again. librdkafka asks for it at this interval.
+/// How often a missing topic is reported again. librdkafka's interval is similar.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the metadata says about a partition.
@@ -116,14 +116,20 @@ impl MissingPartitions {
     }
 
     /// Starts to watch a partition that the program has just assigned.
+    ///
+    /// A wait that is already running continues. Otherwise a program that assigns more often than
+    /// topic.metadata.propagation.max.ms would never get an error.
     pub(super) fn watch(&mut self, name: &TopicPartition, existence: Existence, now: Instant) {
-        let watched = WatchedPartition::new(existence, now + self.propagation_timeout);
-        self.watched.insert(name.clone(), watched);
+        let is_waiting = self.watched.get(name).is_some_and(|watched| watched.report_at.is_some());
+        if !is_waiting {
+            let watched = WatchedPartition::new(existence, now + self.propagation_timeout);
+            self.watched.insert(name.clone(), watched);
+        }
     }
 
-    pub(super) fn remove(&mut self, is_removed: impl Fn(&TopicPartition) -> bool) {
-        self.watched.retain(|name, _| !is_removed(name));
-        self.unread.retain(|name, _| !is_removed(name));
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&TopicPartition) -> bool) {
+        self.watched.retain(|name, _| is_kept(name));
+        self.unread.retain(|name, _| is_kept(name));
     }
 
     /// Takes new metadata. Returns the partitions that have got errors.
@@ -197,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn rdkafka_70_errors_come_at_the_times_of_librdkafka() {
+    fn rdkafka_70_errors_wait_for_the_propagation_time_and_repeat() {
         for (changes, expected) in [
             (&[(0, TopicMissing)][..], "30 topic, 35 topic, 40 topic"),
             (&[(0, TopicMissing), (29, Exists)], ""),

@@ -37,6 +37,18 @@ fn rdkafka_70_missing_topic_is_reported_and_read_once_it_exists() {
 }
 
 #[test]
+fn rdkafka_70_missing_topic_is_reported_to_a_program_that_keeps_assigning_it() {
+    let cluster = TestCluster(MockCluster::new(1).unwrap());
+    let consumer = cluster.consumer(0, &[("topic.metadata.propagation.max.ms", "500")]);
+
+    let expected = KafkaError::MessageConsumption(Code::UnknownTopicOrPartition);
+    assert_eventually(|| {
+        consumer.assign(&list(1, Offset::Beginning)).unwrap();
+        consumer.poll(SHORT).is_some_and(|result| result.unwrap_err() == expected)
+    });
+}
+
+#[test]
 fn rdkafka_70_topic_that_is_being_created_is_read_without_an_error() {
     let cluster = TestCluster(MockCluster::new(1).unwrap());
     let consumer = cluster.consumer(1, &[LONG_PROPAGATION]);
