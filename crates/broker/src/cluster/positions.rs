@@ -42,28 +42,21 @@ impl PositionsWait {
         self.members == members
     }
 
-    /// Describes the partitions that are still worth waiting for.
-    pub(super) fn unready_partitions(&self, group: &GroupDetails) -> Vec<String> {
+    /// Whether each partition has an owner with a position, or the time for that is up.
+    pub(super) fn is_over(&self, group: &GroupDetails) -> bool {
         if Instant::now() >= self.ends_at {
-            return Vec::new();
+            return true;
         }
 
         let expected = expected_fetches(&self.members);
-        let mut unready = Vec::new();
-        for GroupOffset { topic, partition, committed, .. } in &group.status.offsets {
+        group.status.offsets.iter().all(|GroupOffset { topic, partition, committed, .. }| {
             match expected.get(&(topic.as_str(), *partition)) {
-                Some(fetch) if committed.is_none() && self.fetches.is_missing(fetch) => {
-                    unready.push(format!("{topic}-{partition} has not been fetched"));
-                }
+                Some(fetch) => committed.is_some() || !self.fetches.is_missing(fetch),
                 // A cooperative group is stable between the round that revokes a partition and the
                 // round that assigns it.
-                None if group.subscribed_topics.contains(topic) => {
-                    unready.push(format!("{topic}-{partition} has no owner"));
-                }
-                _ => {}
+                None => !group.subscribed_topics.contains(topic),
             }
-        }
-        unready
+        })
     }
 }
 

@@ -12,9 +12,9 @@ use super::records::StoredRecord;
 use super::{ClusterError, EmbeddedCluster, MAX_NAMED_PARTITIONS, WAIT_TIMEOUT};
 use crate::tasks::{BoxFuture, MAX_TIMEOUT};
 
-/// The first look at the cluster has at least this time, so that a short timeout still tells what
-/// is there.
-const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Each look at the cluster has at least this time, so that a short timeout still tells what is
+/// there, and so that the last look can finish.
+const MIN_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result of one look at the cluster.
 enum Progress<T> {
@@ -72,21 +72,22 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Calls `look` until it returns the awaited value, or until the timeout.
+    /// Calls `look` until it returns the awaited value, or until the timeout. Its argument says
+    /// whether this is the last look, which begins when the time is up.
     async fn poll<'a, T>(
         &self,
         what: String,
         timeout: Duration,
-        look: impl Fn() -> BoxFuture<'a, Result<Progress<T>, ClusterError>>,
+        look: impl Fn(bool) -> BoxFuture<'a, Result<Progress<T>, ClusterError>>,
     ) -> Result<T, ClusterError> {
         let polling = async {
-            let started_at = Instant::now();
-            let until = started_at + timeout.min(MAX_TIMEOUT);
+            let until = Instant::now() + timeout.min(MAX_TIMEOUT);
             let mut instead = "a leader or the coordinator is missing".to_owned();
 
             loop {
                 let looked_at = Instant::now();
-                match timeout_at(until.max(started_at + FIRST_LOOK_TIMEOUT), look()).await {
+                let is_last = looked_at >= until;
+                match timeout_at(until.max(looked_at + MIN_LOOK_TIMEOUT), look(is_last)).await {
                     Ok(Ok(Progress::Done(value))) => return Ok(value),
                     Ok(Ok(Progress::Waiting(found))) => instead = found,
                     Ok(Err(ClusterError::UnknownTopic(_))) => {
@@ -96,20 +97,18 @@ impl EmbeddedCluster {
                         instead = format!("missing: {what}");
                     }
                     Ok(Err(error)) => return Err(error),
-                    Err(_) => {}
+                    Err(_) => break,
                 }
-
-                if Instant::now() >= until {
-                    return Err(ClusterError::TimedOut {
-                        what: format!("{what}: {instead}"),
-                        waited: timeout,
-                    });
+                if is_last {
+                    break;
                 }
 
                 // Reading a large topic takes CPU time from the code under test, so pause for twice
                 // as long as the last look took, within limits.
-                sleep(RETRY_INTERVAL.max(looked_at.elapsed() * 2).min(FIRST_LOOK_TIMEOUT)).await;
+                sleep(RETRY_INTERVAL.max(looked_at.elapsed() * 2).min(MIN_LOOK_TIMEOUT)).await;
             }
+
+            Err(ClusterError::TimedOut { what: format!("{what}: {instead}"), waited: timeout })
         };
 
         self.runtime.run(polling).await
@@ -146,7 +145,7 @@ impl<'a> IntoFuture for RecordsWait<'a> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let what = format!("{} committed records in {}", self.count, self.topic);
-            self.cluster.poll(what, self.timeout, || Box::pin(self.look())).await
+            self.cluster.poll(what, self.timeout, |_| Box::pin(self.look())).await
         })
     }
 }
@@ -163,8 +162,9 @@ impl GroupWait<'_> {
     ///
     /// It then waits until each partition has an owner with a position, so that even a member with
     /// `auto.offset.reset=latest` gets the next record. A committed offset shows that position, and
-    /// so does a fetch with the owner's `client.id`. This part of the wait ends after 3 s without
-    /// an error, because a member that is paused or does not poll never fetches.
+    /// so does a fetch with the owner's `client.id`. This part of the wait ends without an error
+    /// after 3 s, or at the [`timeout`](Self::timeout) if that comes first, because a member that
+    /// is paused or does not poll never fetches.
     pub fn members(mut self, count: usize) -> Self {
         self.members = Some(count);
         self
@@ -176,7 +176,7 @@ impl GroupWait<'_> {
         self
     }
 
-    async fn look(&self) -> Result<Progress<GroupStatus>, ClusterError> {
+    async fn look(&self, is_last: bool) -> Result<Progress<GroupStatus>, ClusterError> {
         let details = self.cluster.group_details(&self.group).await?;
         let group = &details.status;
 
@@ -185,15 +185,17 @@ impl GroupWait<'_> {
             Some(count) => group.members.len() == count && (is_stable || group.state == "Empty"),
             None => is_stable || self.is_caught_up,
         };
-        let needs_positions = self.members.is_some() || !self.is_caught_up;
-        let unready = if has_members && needs_positions {
-            self.unready_partitions(&details)
+
+        // A sound member may never show a position, so that alone must not fail the wait.
+        let needs_positions = !is_last && (self.members.is_some() || !self.is_caught_up);
+        let is_ready = if has_members && needs_positions {
+            self.is_positions_wait_over(&details)
         } else {
             *self.positions.lock() = None;
-            Vec::new()
+            has_members
         };
 
-        if has_members && unready.is_empty() && (!self.is_caught_up || group.is_caught_up()) {
+        if is_ready && (!self.is_caught_up || group.is_caught_up()) {
             return Ok(Progress::Done(details.status));
         }
 
@@ -204,7 +206,6 @@ impl GroupWait<'_> {
         let members: Vec<&str> =
             group.members.iter().map(|member| member.client_id.as_str()).collect();
         let mut found = vec![format!("it is {} with the members {members:?}", group.state)];
-        found.extend(unready.into_iter().take(MAX_NAMED_PARTITIONS));
         if self.is_caught_up {
             let behind = group.offsets.iter().filter(|offset| !offset.is_caught_up);
             for offset in behind.take(MAX_NAMED_PARTITIONS) {
@@ -220,13 +221,13 @@ impl GroupWait<'_> {
         Ok(Progress::Waiting(found.join("; ")))
     }
 
-    fn unready_partitions(&self, group: &GroupDetails) -> Vec<String> {
+    fn is_positions_wait_over(&self, group: &GroupDetails) -> bool {
         let members = &group.status.members;
 
         let mut positions = self.positions.lock();
         positions.take_if(|wait| !wait.is_for(members));
         let wait = positions.get_or_insert_with(|| PositionsWait::begin(self.cluster, members));
-        wait.unready_partitions(group)
+        wait.is_over(group)
     }
 }
 
@@ -243,7 +244,7 @@ impl<'a> IntoFuture for GroupWait<'a> {
                 (None, false) => "to be stable".to_owned(),
             };
             let what = format!("group {} {goal}", self.group);
-            self.cluster.poll(what, self.timeout, || Box::pin(self.look())).await
+            self.cluster.poll(what, self.timeout, |is_last| Box::pin(self.look(is_last))).await
         })
     }
 }

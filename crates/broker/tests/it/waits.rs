@@ -1,6 +1,6 @@
 //! The reads and waits that `EmbeddedCluster` offers to tests, right after a change.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use milena_broker::{EmbeddedCluster, GroupWait, Intercept, InterceptAction, NewRecord};
@@ -118,6 +118,18 @@ async fn assert_times_out<'a>(wait: impl Fn() -> GroupWait<'a>, expected: &str) 
     .await;
 }
 
+/// Checks that a short wait uses all of its time, and then succeeds. On a busy machine, an attempt
+/// may fail because the cluster does not answer in time.
+async fn assert_succeeds_at_timeout<'a>(wait: impl Fn() -> GroupWait<'a>) {
+    eventually(async || {
+        let started_at = Instant::now();
+        wait().timeout(DELAY).await.map_err(|error| error.to_string())?;
+        assert!(started_at.elapsed() >= DELAY, "the wait ended although a position is missing");
+        Ok(())
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn cluster_13_members_are_ready_when_they_have_positions() {
     let cluster = start(1, 3).await;
@@ -134,17 +146,38 @@ async fn cluster_13_members_are_ready_when_they_have_positions() {
         }
     };
 
-    // Partition 0 needs no fetch, because its position is the committed offset.
-    assert_times_out(wait, "[\"test\"]; t-1 has not been fetched; t-2 has not been fetched").await;
+    assert_succeeds_at_timeout(wait).await;
     tokio::select! {
-        () = assert_times_out(wait, "[\"test\"]; t-2 has not been fetched") => {}
+        () = assert_succeeds_at_timeout(wait) => {}
         () = fetch_forever(&[1]) => unreachable!(),
     }
 
+    // Partition 0 needs no fetch, because its position is the committed offset.
+    let ends_early = eventually(async || {
+        let timeout = Duration::from_secs(1);
+        let started_at = Instant::now();
+        let group = wait().timeout(timeout).await.map_err(|error| error.to_string())?;
+        if started_at.elapsed() < timeout { Ok(group) } else { Err("no positions".to_owned()) }
+    });
     tokio::select! {
-        group = wait().into_future() => assert_eq!(group.unwrap().members[0].partitions.len(), 3),
+        group = ends_early => assert_eq!(group.members[0].partitions.len(), 3),
         () = fetch_forever(&[1, 2]) => unreachable!(),
     }
+}
+
+#[tokio::test]
+async fn cluster_13_wait_without_time_needs_only_the_members() {
+    let cluster = start(1, 1).await;
+    let mut client = connect(&cluster, OFFSETS).await;
+    let member = join(&mut client, &["t"]).await;
+    assign(&mut client, &member, &[0]).await;
+
+    eventually(async || {
+        let wait = cluster.wait_for_group("g").members(1).timeout(Duration::ZERO);
+        wait.await.map_err(|error| error.to_string())
+    })
+    .await;
+    assert_times_out(|| cluster.wait_for_group("g").members(2), "the members [\"test\"]").await;
 }
 
 /// A cooperative group is stable between the two rounds of its rebalance.
@@ -156,7 +189,7 @@ async fn cluster_13_members_are_not_ready_while_a_partition_has_no_owner() {
     let member = join(&mut client, &["t"]).await;
     assign(&mut client, &member, &[0]).await;
 
-    assert_times_out(|| cluster.wait_for_group("g"), "[\"test\"]; t-1 has no owner").await;
+    assert_succeeds_at_timeout(|| cluster.wait_for_group("g")).await;
 }
 
 #[tokio::test]
