@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::ConsumerProtocolAssignment;
+use milena_protocol::messages::{ConsumerProtocolAssignment, ReadShareGroupStateSummaryRequest};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -13,10 +13,11 @@ use super::{ClusterError, EmbeddedCluster, WAIT_TIMEOUT, is_unavailable, leads};
 use crate::coordinator::group::{
     CONSUMER_PROTOCOL_TYPE, LeavingMember, decode_embedded, share_members, share_state,
 };
-use crate::coordinator::share::NO_START_OFFSET;
-use crate::metadata_cache::OFFSETS_TOPIC;
+use crate::coordinator::share::{
+    NO_START_OFFSET, SharePartitionKey, StateRequest, submit_state_request,
+};
+use crate::metadata_cache::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use crate::node::BrokerContext;
-use crate::node::share_groups::describe_offsets;
 use crate::tasks::BoxFuture;
 
 /// Pause before a coordinator is asked again.
@@ -84,11 +85,10 @@ struct Membership {
 /// The committed offsets of a group, by topic and partition.
 type CommittedOffsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
-/// A group with the details that only waits and scenarios need.
+/// A group with the details that only waits need.
 pub(super) struct GroupDetails {
     pub(super) status: GroupStatus,
     pub(super) subscribed_topics: BTreeSet<String>,
-    pub(super) is_share_group: bool,
 }
 
 impl EmbeddedCluster {
@@ -129,22 +129,20 @@ impl EmbeddedCluster {
         };
         if self.partition_count(OFFSETS_TOPIC).is_none() {
             let subscribed_topics = BTreeSet::new();
-            return Ok(GroupDetails { status, subscribed_topics, is_share_group: false });
+            return Ok(GroupDetails { status, subscribed_topics });
         }
 
         let describe = || -> BoxFuture<'_, _> {
             Box::pin(async {
                 let broker = self.group_coordinator(id)?;
-                let mut details = GroupDetails {
-                    status: status.clone(),
-                    subscribed_topics: BTreeSet::new(),
-                    is_share_group: false,
-                };
+                let mut details =
+                    GroupDetails { status: status.clone(), subscribed_topics: BTreeSet::new() };
 
                 let mut membership = describe_members(&broker, id).await?;
+                let mut is_share_group = false;
                 if membership.is_none() {
                     membership = describe_share_members(&broker, id).await?;
-                    details.is_share_group = membership.is_some();
+                    is_share_group = membership.is_some();
                 }
                 if let Some(Membership { state, members }) = membership {
                     details.status.state = state;
@@ -154,8 +152,8 @@ impl EmbeddedCluster {
                 let subscribed = broker.groups.subscribed_topics(id.to_owned()).await;
                 details.subscribed_topics = subscribed.receive().await?;
 
-                let committed = if details.is_share_group {
-                    start_offsets(&broker, id).await?
+                let committed = if is_share_group {
+                    self.start_offsets(&broker, id).await?
                 } else {
                     committed_offsets(&broker, id).await?
                 };
@@ -191,6 +189,64 @@ impl EmbeddedCluster {
         }
 
         Ok(details)
+    }
+
+    /// Returns the members of a consumer group, and none for a share group. Unlike
+    /// [`group`](Self::group), it needs only the group's coordinator.
+    pub(super) async fn consumer_group_members(
+        &self,
+        id: &str,
+    ) -> Result<Vec<GroupMemberStatus>, ClusterError> {
+        let describe = || -> BoxFuture<'_, _> {
+            Box::pin(async {
+                let broker = self.group_coordinator(id)?;
+                Ok(describe_members(&broker, id).await?.unwrap_or_default().members)
+            })
+        };
+
+        self.ask_coordinator(&format!("the coordinator of group {id}"), describe).await
+    }
+
+    /// Returns the start offsets of a share group. A partition has none before its first fetch.
+    ///
+    /// It asks each share coordinator directly. The group's coordinator would ask them over the
+    /// network, which a fault may have cut.
+    async fn start_offsets(
+        &self,
+        broker: &BrokerContext,
+        group: &str,
+    ) -> Result<CommittedOffsets, ErrorCode> {
+        let response = broker.groups.submit_to_share_group(group, |context, id| {
+            Ok(share_state::initialized_partitions(context, id))
+        });
+
+        let mut offsets = CommittedOffsets::new();
+        for (topic, numbers) in response.await.receive().await? {
+            let Some(id) = broker.metadata_cache.load().topic(&topic).map(|topic| topic.id) else {
+                continue;
+            };
+
+            let started = offsets.entry(topic).or_default();
+            for number in numbers {
+                let key = SharePartitionKey::new(group, (id, number)).to_string();
+                let state_partition = broker.share_coordinator.partition_for(&key);
+                let coordinator = self.coordinator(SHARE_STATE_TOPIC, state_partition)?;
+
+                let parts = vec![((id, number), Default::default())];
+                let request = ReadShareGroupStateSummaryRequest::from_parts(group, parts);
+                let results = submit_state_request(&coordinator.share_coordinator, &request).await;
+                for result in results.into_values() {
+                    match result {
+                        Ok(summary) if summary.start_offset != NO_START_OFFSET => {
+                            started.insert(number, summary.start_offset);
+                        }
+                        Ok(_) | Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
+                        Err(code) => return Err(code),
+                    }
+                }
+            }
+        }
+        Ok(offsets)
     }
 
     /// Removes the members with this `client.id` from their consumer groups, as if their sessions
@@ -272,8 +328,17 @@ impl EmbeddedCluster {
         let partition_on = |id| self.available_broker(id)?.groups.runtime().partition_for(group);
         let partition = self.running().into_iter().find_map(partition_on);
 
+        self.coordinator(OFFSETS_TOPIC, partition)
+    }
+
+    /// Returns the leader of a partition of an internal topic, if it is known and available.
+    fn coordinator(
+        &self,
+        topic: &str,
+        partition: Option<i32>,
+    ) -> Result<Arc<BrokerContext>, ErrorCode> {
         partition
-            .and_then(|number| self.leader(OFFSETS_TOPIC, number))
+            .and_then(|number| self.leader(topic, number))
             .and_then(|leader| self.available_broker(leader))
             .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
@@ -380,29 +445,6 @@ async fn committed_offsets(
     for (topic, partitions) in &fetched.committed {
         let partitions = partitions.iter().map(|(number, value)| (*number, value.offset));
         offsets.insert(topic.clone(), partitions.collect());
-    }
-    Ok(offsets)
-}
-
-/// Returns the start offsets of a share group. A partition has none before its first fetch.
-async fn start_offsets(broker: &BrokerContext, group: &str) -> Result<CommittedOffsets, ErrorCode> {
-    let response = broker.groups.submit_to_share_group(group, |context, id| {
-        Ok(share_state::initialized_partitions(context, id))
-    });
-
-    let mut offsets = CommittedOffsets::new();
-    for (topic, numbers) in response.await.receive().await? {
-        let Some(id) = broker.metadata_cache.load().topic(&topic).map(|topic| topic.id) else {
-            continue;
-        };
-
-        let partitions = numbers.into_iter().map(|number| (id, number)).collect();
-        let described = describe_offsets(broker, group, &partitions).await?;
-        let started = described
-            .into_values()
-            .filter(|partition| partition.start_offset != NO_START_OFFSET)
-            .map(|partition| (partition.partition_index, partition.start_offset));
-        offsets.insert(topic, started.collect());
     }
     Ok(offsets)
 }

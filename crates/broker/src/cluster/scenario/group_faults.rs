@@ -92,12 +92,7 @@ impl ScenarioRunner<'_> {
         loop {
             let mut has_members = false;
             for id in self.cluster.groups().await? {
-                let group = self.cluster.group_details(&id).await?;
-                if group.is_share_group {
-                    continue;
-                }
-
-                let members = group.status.members;
+                let members = self.cluster.consumer_group_members(&id).await?;
                 let topics =
                     || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
                 has_members |= !members.is_empty();

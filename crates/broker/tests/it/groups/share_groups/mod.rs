@@ -5,6 +5,7 @@ mod queue;
 
 use std::time::{Duration, Instant};
 
+use milena_broker::scenario::Scenario;
 use milena_broker::{Intercept, InterceptAction};
 use milena_protocol::messages::*;
 use milena_protocol::records::Seal;
@@ -68,6 +69,56 @@ async fn cluster_17_waits_know_share_groups() {
     assert_eq!(member.acknowledge(0, &[ACCEPT; 4]).await, OK);
     let group = queue.cluster.wait_for_group("g").caught_up().await.unwrap();
     assert_eq!(group.offsets[0].committed, Some(4));
+}
+
+/// The states of twelve partitions are spread over the share coordinators of all brokers.
+#[tokio::test]
+async fn cluster_17_share_group_is_described_while_brokers_are_partitioned() {
+    let queue = Queue::start(3, &[("share.coordinator.state.topic.num.partitions", "3")]).await;
+    let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 12, assignments: None }];
+    let request = CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false };
+    queue.call("t", 3, request).await;
+    for partition in 0..12 {
+        eventually(async || {
+            let code = queue.alter_partition(partition, partition.into()).await;
+            if code.is_ok() { Ok(()) } else { Err(code.to_string()) }
+        })
+        .await;
+    }
+    let before = queue.cluster.group("g").await.unwrap();
+    let starts: Vec<_> = before.offsets.iter().filter_map(|offset| offset.committed).collect();
+    assert_eq!(starts, (0..12).collect::<Vec<i64>>());
+
+    let _faults = [(1, 2), (1, 3), (2, 3)].map(|(a, b)| queue.cluster.partition(a, b).unwrap());
+
+    assert_eq!(queue.cluster.group("g").await.unwrap(), before);
+}
+
+#[tokio::test]
+async fn scenario_skips_a_share_group_whose_offsets_are_unavailable() {
+    let queue = Queue::start(3, &[]).await;
+    queue.cluster.create_topic("u", 3, 1).await.unwrap();
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition::default()];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "u".into(), partitions }];
+    queue.call(OFFSETS, 0, AlterShareGroupOffsetsRequest { group_id: "g".into(), topics }).await;
+    assert_eq!(queue.cluster.group("g").await.unwrap().offsets.len(), 4);
+
+    // Each broker has the only replica of one partition of `u`.
+    let needed = [queue.leader("t").await, queue.leader(OFFSETS).await];
+    queue.cluster.kill((1..=3).find(|id| !needed.contains(id)).unwrap()).unwrap();
+
+    let write_forever = async {
+        let mut ticks = tokio::time::interval(Duration::from_millis(10));
+        loop {
+            queue.call("t", 9, produce_request("t", 0, sealed(&["x"], Seal::default()), 1)).await;
+            ticks.tick().await;
+        }
+    };
+    let played = tokio::select! {
+        played = queue.cluster.play(Scenario::Rebalance, "t").into_future() => played.unwrap(),
+        () = write_forever => unreachable!(),
+    };
+    assert_eq!(played.not_tested.unwrap(), "no client is a member of a consumer group");
 }
 
 #[tokio::test]
