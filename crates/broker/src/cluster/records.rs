@@ -93,6 +93,8 @@ impl EmbeddedCluster {
     /// keeps it from being replicated for 5 s. Waits until each partition has a leader. Dropping
     /// the future has no effect.
     ///
+    /// While a fault keeps a write from being replicated, every call takes those 5 s.
+    ///
     /// ```
     /// # use milena_broker::EmbeddedCluster;
     /// # #[tokio::main(flavor = "current_thread")]
@@ -117,6 +119,9 @@ impl EmbeddedCluster {
     /// Like [`records`](Self::records), but only those that a consumer with
     /// `isolation.level=read_committed` gets. It waits up to 5 s for the markers of transactions
     /// that have ended, so you can call it as soon as a commit returns.
+    ///
+    /// Every call can take those 5 s while a fault holds back a write or a marker, or while the
+    /// topic has an open transaction and a broker that coordinates transactions is dead.
     ///
     /// # Errors
     /// Like [`records`](Self::records).
