@@ -18,6 +18,7 @@ mod resolution;
 mod serializer;
 mod variants;
 
+use std::collections::HashSet;
 use std::sync::OnceLock;
 
 use serde::Serialize;
@@ -59,6 +60,43 @@ impl AvroSchema {
     /// Whether the data of both schemas has the same form and meaning.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.nodes == other.nodes
+    }
+
+    /// Whether both schemas give the same bytes the same meaning. Unlike
+    /// [`is_same`](Self::is_same), this ignores defaults and aliases.
+    pub(crate) fn has_same_encoding(&self, other: &Self) -> bool {
+        let mut pending = vec![(self.nodes.root, other.nodes.root)];
+        let mut visited = HashSet::new();
+
+        while let Some((our_id, their_id)) = pending.pop() {
+            // A record can contain itself.
+            if !visited.insert((our_id.0, their_id.0)) {
+                continue;
+            }
+
+            let ours = &self.nodes[our_id];
+            let theirs = &other.nodes[their_id];
+            let is_same_kind = match (&ours.kind, &theirs.kind) {
+                (Kind::Record(a), Kind::Record(b)) => {
+                    pending.extend(a.iter().zip(b).map(|(a, b)| (a.node, b.node)));
+                    a.iter().map(|field| &field.name).eq(b.iter().map(|field| &field.name))
+                }
+                (Kind::Union(a), Kind::Union(b)) => {
+                    pending.extend(a.iter().copied().zip(b.iter().copied()));
+                    a.len() == b.len()
+                }
+                (Kind::Array(a), Kind::Array(b)) | (Kind::Map(a), Kind::Map(b)) => {
+                    pending.push((*a, *b));
+                    true
+                }
+                (Kind::Enum { symbols: a, .. }, Kind::Enum { symbols: b, .. }) => a == b,
+                (a, b) => a == b,
+            };
+            if !is_same_kind || ours.name != theirs.name || ours.logical != theirs.logical {
+                return false;
+            }
+        }
+        true
     }
 
     fn input<'a>(&self, payload: &'a [u8]) -> Input<'a> {

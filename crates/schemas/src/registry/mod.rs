@@ -91,7 +91,7 @@ pub(crate) struct Stored {
 }
 
 /// The references that were visited, and the texts of the finished ones.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Resolution {
     seen: Vec<Reference>,
     open: Vec<Reference>,
@@ -376,7 +376,7 @@ impl SchemaRegistry {
     }
 
     /// Like [`parse`](Self::parse), for a program's own schema that will determine the bytes of its
-    /// records. Fails if Avro's references lead to two schemas for one name.
+    /// records. Fails if Avro's references lead to two encodings for one name.
     ///
     /// Suppose that an order refers to version 2 of `Address`, and to a `Customer` that still
     /// refers to version 1. Java's client then uses the first one for both, and Python's the last.
@@ -385,26 +385,49 @@ impl SchemaRegistry {
     pub(crate) async fn parse_unambiguous(&self, schema: &Schema) -> Result<ParsedSchema> {
         let mut resolution = Resolution::default();
         self.resolve(schema, &mut resolution).await?;
-        if schema.format != Format::Avro {
-            return self.parse_resolved(schema, resolution).await;
+
+        #[cfg(feature = "avro")]
+        if schema.format == Format::Avro {
+            self.check_shadowed(resolution.clone()).await?;
         }
 
-        for other in &resolution.shadowed {
-            let Some(first) = resolution.seen.iter().find(|seen| seen.name == other.name) else {
+        self.parse_resolved(schema, resolution).await
+    }
+
+    /// Checks that each Avro schema that was left out has the encoding of the one that is used.
+    #[cfg(feature = "avro")]
+    async fn check_shadowed(&self, mut found: Resolution) -> Result<()> {
+        let mut checked = 0;
+        while let Some(other) = found.shadowed.get(checked).cloned() {
+            checked += 1;
+            let Some(first) = found.seen.iter().find(|seen| seen.name == other.name) else {
                 continue;
             };
 
-            // Two subjects can have the same schema.
-            if self.get_reference(first).await?.schema != self.get_reference(other).await?.schema {
+            let first_schema = self.get_reference(first).await?.schema;
+            let other_schema = self.get_reference(&other).await?.schema;
+            if first_schema == other_schema {
+                continue;
+            }
+
+            let used = self.parse(&first_schema).await?;
+            let left_out = self.parse(&other_schema).await?;
+            let is_same = match (used.avro(), left_out.avro()) {
+                (Some(used), Some(left_out)) => used.has_same_encoding(left_out),
+                _ => false,
+            };
+            if !is_same {
                 return Err(Error::invalid_schema(format_args!(
                     "the references lead to two schemas for `{}`, version {} of `{}` and version \
                      {} of `{}`: make them all refer to the same version",
                     first.name, first.version, first.subject, other.version, other.subject
                 )));
             }
-        }
 
-        self.parse_resolved(schema, resolution).await
+            // Another client also follows the references of the version that we left out.
+            self.resolve(&other_schema, &mut found).await?;
+        }
+        Ok(())
     }
 
     async fn parse_resolved(&self, schema: &Schema, found: Resolution) -> Result<ParsedSchema> {
@@ -524,7 +547,8 @@ impl SchemaRegistry {
                     )));
                 }
                 if let Some(first) = found.seen.iter().find(|seen| seen.name == *name) {
-                    if first != reference && found.shadowed.len() < REFERENCES_MAX {
+                    let is_new = first != reference && !found.shadowed.contains(reference);
+                    if is_new && found.shadowed.len() < REFERENCES_MAX {
                         found.shadowed.push(reference.clone());
                     }
                     continue;

@@ -300,6 +300,65 @@ async fn schemas_19_serializer_refuses_two_versions_of_one_avro_type() -> TestRe
 }
 
 #[tokio::test]
+async fn schemas_19_two_versions_are_refused_only_if_their_encodings_differ() -> TestResult {
+    let record = |name, fields| {
+        let text = json!({"type": "record", "name": name, "fields": fields});
+        Schema::new(Format::Avro, text.to_string())
+    };
+    let address = |zip| {
+        let next = json!({"name": "next", "type": ["null", "Address"]});
+        let fields = json!([zip, next, {"name": "geo", "type": "Geo"}]);
+        record("Address", fields).reference("Geo", "geo", 1)
+    };
+    let point = |names: [&str; 2]| {
+        record("Point", json!(names.map(|name| json!({"name": name, "type": "int"}))))
+    };
+    let plain = address(json!({"name": "zip", "type": "int"}));
+    let geo = record("Geo", json!([{"name": "at", "type": "Point"}]));
+    let customer = record("Customer", json!([{"name": "home", "type": "Address"}]));
+    let order = record("Order", json!([{"name": "by", "type": "Customer"}]));
+
+    let cluster = cluster().await?;
+    let registry = client(&cluster, &[])?;
+    registry.register("point", &point(["x", "y"])).await?;
+    registry.register("reversed", &point(["y", "x"])).await?;
+    registry.register("geo", &geo.reference("Point", "point", 1)).await?;
+    registry.register("address", &plain).await?;
+    registry.register("customer", &customer.reference("Address", "address", 1)).await?;
+
+    let mut tagged = plain.clone();
+    tagged.metadata = Some(json!({"properties": {"owner": "sales"}}));
+    let date = json!({"type": "int", "logicalType": "date"});
+    let cases = [
+        ("doc", address(json!({"name": "zip", "type": "int", "doc": "Where"})), None),
+        ("default", address(json!({"name": "zip", "type": "int", "default": 0})), None),
+        ("alias", address(json!({"name": "zip", "type": "int", "aliases": ["code"]})), None),
+        ("spelling", address(json!({"name": "zip", "type": {"type": "int"}})), None),
+        ("metadata", tagged, None),
+        ("name", address(json!({"name": "code", "type": "int"})), Some("Address")),
+        ("type", address(json!({"name": "zip", "type": "float"})), Some("Address")),
+        ("logical", address(json!({"name": "zip", "type": date})), Some("Address")),
+        ("indirect", plain.reference("Point", "reversed", 1), Some("Point")),
+    ];
+
+    let value = json!({"by": {"home": {"zip": 1, "next": null, "geo": {"at": {"x": 2, "y": 3}}}}});
+    for (subject, other, ambiguous) in cases {
+        registry.register(subject, &other).await?;
+        let order =
+            order.clone().reference("Customer", "customer", 1).reference("Address", subject, 1);
+
+        let written = write(&AvroSerializer::new(&registry, order)?, subject, &value).await;
+        if let Some(name) = ambiguous {
+            assert_error(written, &format!("two schemas for `{name}`"));
+        } else {
+            let reader = AvroDeserializer::new(&registry);
+            assert_eq!(reader.value::<serde_json::Value>(&written?).await?, value, "{subject}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn schemas_10_value_that_does_not_fit_names_its_field() -> TestResult {
     let cluster = cluster().await?;
     let registry = client(&cluster, &[])?;
