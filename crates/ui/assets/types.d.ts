@@ -3,7 +3,7 @@
 type Point = [number, number];
 interface List<Row> { rows: Row[]; total: number; after: number; next: number | null }
 interface Loaded<T> { data?: T; error?: Error; loadedAt?: number; reload(): void }
-interface About { description: string; writable: boolean; command_options: string[]; fault_options: string[] | null; schema_registry: string | null; now: number }
+interface About { cluster_id: string | null; description: string; writable: boolean; command_options: string[]; fault_options: string[] | null; schema_registry: string | null; now: number }
 
 interface Outage { since: number; next_try_at: number; attempts: Record<string, string> }
 interface Broker {

@@ -1,8 +1,10 @@
 // Writes with a double click, and from a page or a server whose knowledge has become stale.
 
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
-import { api, button, eventually, expectCount, expectText, field, milena, open, parseLines, quakes, request, rowsOf, schemaful, startBroker, startUi, visit } from './support.js';
+import { api, button, eventually, expectCount, expectText, field, milena, open, parseLines, quakes, request, rowsOf, schemaful, scratch, startBroker, startUi, visit } from './support.js';
 
 const produceButton = (page) => button(page.locator('aside'), 'Produce');
 
@@ -151,7 +153,7 @@ test('ui_46_page_of_one_cluster_does_not_write_to_another', async () => {
   await before.stop();
   const after = await startUi(['-b', second.address, '--allow-writes', '--listen', new URL(before.address).host]);
   await button(page, 'Delete').click();
-  await expectText(page.locator('dialog [role=alert]'), /restarted for another cluster/);
+  await expectText(page.locator('dialog [role=alert]'), /may serve another cluster/);
   assert.match(await milena(['topics', 'list', '-b', second.address]), /namesake/);
   await Promise.all([after.stop(), second.stop()]);
 });
@@ -163,4 +165,39 @@ test('mistyped_partition_is_refused', async () => {
   await field(page.locator('aside'), 'Partition').fill('6o');
   await produceButton(page).click();
   await expectText(page.locator('aside [role=alert]'), /partition.*6o/);
+});
+
+test('ui_46_clusters_with_the_same_options_differ_by_their_id', async () => {
+  let broker, ui;
+  const stop = () => Promise.all([ui.stop(), broker.stop()]);
+  const start = async (topics) => {
+    broker = await startBroker('project');
+    for (const topic of topics) await milena(['topics', 'create', topic, '-b', broker.address]);
+    ui = await startUi(['--data', 'project', '--allow-writes', ...(ui ? ['--listen', new URL(ui.address).host] : [])]);
+    await eventually(async () => assert.ok((await api(ui, 'cluster')).id));
+  };
+  const prepareDeletion = async (topic) => {
+    const page = await open(ui, `topics/${topic}/settings`, {});
+    await button(page, 'Delete topic…').click();
+    await page.getByLabel('Type the name').fill(topic);
+    return page;
+  };
+  const listTopics = () => milena(['topics', 'list', '-b', broker.address]);
+
+  await start(['obsolete', 'namesake']);
+  const [obsolete, namesake] = [await prepareDeletion('obsolete'), await prepareDeletion('namesake')];
+
+  // A cluster keeps its id when it restarts, so its pages still work.
+  await stop();
+  await start([]);
+  await button(obsolete, 'Delete').click();
+  await eventually(async () => assert.doesNotMatch(await listTopics(), /obsolete/));
+
+  await stop();
+  rmSync(join(scratch, 'project'), { recursive: true });
+  await start(['namesake']);
+  await button(namesake, 'Delete').click();
+  await expectText(namesake.locator('dialog [role=alert]'), /may serve another cluster/);
+  assert.match(await listTopics(), /namesake/);
+  await stop();
 });

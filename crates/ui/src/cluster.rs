@@ -132,9 +132,13 @@ async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
     snapshot
 }
 
-/// Returns what does not change while the command runs, and the server's time.
+/// Returns what does not change while the command runs, the cluster's id, and the server's time.
 pub(crate) async fn about(State(app): AppState) -> Json<Value> {
+    // The page asks before each write, also to restart a dead broker, so this must not wait for a
+    // poll. The id is null until the cluster has answered once.
+    let snapshot = app.cluster.latest();
     Json(json!({
+        "cluster_id": snapshot.metadata.as_ref().and_then(|metadata| metadata.cluster_id()),
         "description": app.config.description,
         "writable": app.allows_writes,
         "command_options": app.config.command_options,

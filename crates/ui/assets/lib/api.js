@@ -26,8 +26,10 @@ export const get = async (url, signal) => (await request(url, { signal })).json(
 export async function post(url, body) {
   // A tab outlives its command, and the next `milena ui` takes the same port. If that one serves another cluster, a dialog that was opened
   // for a topic of the first cluster would delete the topic with the same name in the second (ui_46).
-  if (clusterOf(await get(api(['about']))) !== loadedCluster) {
-    throw new Error('milena ui was restarted for another cluster, so nothing was changed. Reload the page.');
+  const current = await get(api(['about']));
+  const hasOtherId = loadedClusterId !== null && current.cluster_id !== loadedClusterId;
+  if (hasOtherId || clusterOf(current) !== loadedCluster) {
+    throw new Error('milena ui may serve another cluster than when this page was loaded, so nothing was changed. Reload the page.');
   }
 
   const headers = { 'content-type': 'application/json' };
@@ -49,6 +51,10 @@ export const about = await get(api(['about']));
 /** @param {About} about */
 const clusterOf = ({ description, command_options }) => JSON.stringify([description, command_options]);
 const loadedCluster = clusterOf(about);
+/** Two projects can have the same description and options, for example if both use the default data directory. */
+let loadedClusterId = about.cluster_id;
+/** A page that was loaded before the cluster answered belongs to the first cluster that it shows. @param {string | null} id */
+export const rememberClusterId = (id) => void (loadedClusterId ??= id);
 const clockOffset = Math.abs(about.now - Date.now()) > 2000 ? about.now - Date.now() : 0;
 /** The server's time. The browser may run on another machine. */
 export const now = () => Date.now() + clockOffset;

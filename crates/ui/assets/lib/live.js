@@ -1,7 +1,7 @@
 // The live events. A tab has one stream, and a hidden tab none: a browser allows six connections to a host (ui_21).
 
 import { useLayoutEffect, useRef, useState } from '../vendor/preact.js';
-import { about, api, get } from './api.js';
+import { about, api, get, rememberClusterId } from './api.js';
 import { Store, isVisible } from './store.js';
 
 export const CHART_MS = 60_000;
@@ -24,6 +24,7 @@ export function useClusterVersion() {
 /** @param {MessageEvent<string>} event */
 function receive({ type, data }) {
   const [store, event] = [latest[type], JSON.parse(data)];
+  if (type === 'cluster') rememberClusterId(event.id);
   store.set(type === 'waits' ? [...store.value.filter((old) => old.at > event.at - CHART_MS), event] : event);
 }
 
