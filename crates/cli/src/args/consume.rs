@@ -83,7 +83,8 @@ pub(crate) struct ConsumeArgs {
     #[arg(short, long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
     /// Join this share group: read the topics as a queue, and accept each printed record. A new
-    /// share group starts at the end; -o beginning changes its share.auto.offset.reset
+    /// share group starts at the end; -o beginning changes its share.auto.offset.reset. For a bulk
+    /// read by a fast reader, -X share.acquire.mode=batch_optimized is two to three times as fast
     #[arg(
         long,
         value_name = "GROUP",
