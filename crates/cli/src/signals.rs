@@ -6,12 +6,15 @@ use std::time::{Duration, Instant};
 use std::{io, process};
 
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::os::StopSignals;
 
 /// Signals within this time count as one. `timeout` sends its signal twice: to the process, and to
 /// the process group.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a signal that the system has delivered may take until it is counted.
+const COUNT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Counts how often the user has asked the command to stop. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -75,10 +78,15 @@ impl Stop {
         Ok(Self { asked })
     }
 
-    /// Whether a real signal has arrived, and not only the event of
+    /// Whether the cause of a stop is a real signal, and not only the event of
     /// [`listen_with`](Self::listen_with).
-    pub(crate) fn has_signal(&self) -> bool {
-        self.asked.borrow().signals > 0
+    ///
+    /// Ctrl-C also ends the reader of our output pipe, and the closed pipe can be noticed before
+    /// the signal is counted. So if there is no signal yet, this waits briefly for one.
+    pub(crate) async fn is_caused_by_signal(&self) -> bool {
+        let mut asked = self.asked.clone();
+        let counted = asked.wait_for(|asked| asked.signals > 0);
+        matches!(timeout(COUNT_TIMEOUT, counted).await, Ok(Ok(_)))
     }
 
     /// Waits for the first signal, which asks for a clean stop. Cancel-safe.

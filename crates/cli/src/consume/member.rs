@@ -70,7 +70,7 @@ pub(super) async fn consume(
     if args.exits_at_end() {
         tokio::select! {
             checked = check_topics(cluster, args) => checked?,
-            () = stop.first_signal() => return Ok(stopped_outcome(args, stop)),
+            () = stop.first_signal() => return Ok(stopped_outcome(args, stop).await),
         }
     }
 

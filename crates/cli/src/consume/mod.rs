@@ -84,10 +84,10 @@ async fn read_until_stopped(
 ) -> anyhow::Result<Outcome> {
     tokio::select! {
         read = reading => match read {
-            Err(error) if error.is::<OutputClosed>() => Ok(stopped_outcome(args, stop)),
+            Err(error) if error.is::<OutputClosed>() => Ok(stopped_outcome(args, stop).await),
             read => read,
         },
-        () = stop.first_signal() => Ok(stopped_outcome(args, stop)),
+        () = stop.first_signal() => Ok(stopped_outcome(args, stop).await),
     }
 }
 
@@ -95,8 +95,9 @@ async fn read_until_stopped(
 ///
 /// Ctrl-C is the usual end of a consumer that follows a topic, and a reader that closes the output
 /// has all that it wants. But `consume -e > backup && NEXT` must not go on with a part of a topic.
-fn stopped_outcome(args: &ConsumeArgs, stop: &Stop) -> Outcome {
-    if args.exits_at_end() && stop.has_signal() { Outcome::Interrupted } else { Outcome::Done }
+async fn stopped_outcome(args: &ConsumeArgs, stop: &Stop) -> Outcome {
+    let is_interrupted = args.exits_at_end() && stop.is_caused_by_signal().await;
+    if is_interrupted { Outcome::Interrupted } else { Outcome::Done }
 }
 
 /// Checks that the options fit the way of reading: in a share group, in `group`, or alone.

@@ -41,7 +41,7 @@ pub(super) trait Membership {
 
     /// Restarts max.poll.interval.ms. Returns false if the rest of the poll must not be printed.
     ///
-    /// This is called only when the reader has made room. A reader that stops, such as a pager,
+    /// This is called only when the reader has made progress. A reader that stops, such as a pager,
     /// must not keep the records from the other members forever.
     async fn keep_alive(&mut self) -> anyhow::Result<bool>;
 
@@ -136,27 +136,51 @@ impl PieceWriter {
     ) -> anyhow::Result<bool> {
         // Each yield lets the caller see a signal, even if records are always ready.
         tokio::task::yield_now().await;
+
+        // A pipe has room only after a whole page is read, which can be hundreds of short records.
+        // So the reader's progress is also measured by the bytes that remain in the pipe.
+        let mut unread_bytes = None;
         while bytes > 0 && !os::wait_for_room_in_stdout(ROOM_CHECK_INTERVAL) {
+            let before = std::mem::replace(&mut unread_bytes, os::unread_bytes_in_stdout());
+            let has_progress = unread_bytes.zip(before).is_some_and(|(now, before)| now < before);
+            if has_progress && !self.keep_alive_if_due(membership).await? {
+                return Ok(false);
+            }
+
             membership.commit_if_due().await?;
             tokio::task::yield_now().await;
         }
 
         // This comes after the wait, in which the member may have lost its partitions.
-        let records = std::mem::take(&mut self.buffered_records);
-        if self.polled_at.elapsed() >= KEEP_ALIVE_INTERVAL {
-            if !membership.keep_alive().await? {
-                self.buffer.clear();
-                return Ok(false);
-            }
-            membership.commit_if_due().await?;
-            self.polled_at = Instant::now();
+        if !self.keep_alive_if_due(membership).await? {
+            return Ok(false);
         }
 
         if !self.buffer.print(bytes)? {
             return Err(OutputClosed.into());
         }
-        self.written_records += records;
+        self.written_records += std::mem::take(&mut self.buffered_records);
         membership.note_written(next);
+        Ok(true)
+    }
+
+    /// Returns false if it has dropped the buffer, whose records no longer belong to the member.
+    async fn keep_alive_if_due(
+        &mut self,
+        membership: &mut impl Membership,
+    ) -> anyhow::Result<bool> {
+        if self.polled_at.elapsed() < KEEP_ALIVE_INTERVAL {
+            return Ok(true);
+        }
+
+        if !membership.keep_alive().await? {
+            self.buffer.clear();
+            self.buffered_records = 0;
+            return Ok(false);
+        }
+
+        membership.commit_if_due().await?;
+        self.polled_at = Instant::now();
         Ok(true)
     }
 }

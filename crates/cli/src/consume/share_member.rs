@@ -1,13 +1,14 @@
 //! Reads as a member of a share group. It accepts only the records that it has written out; the
 //! close releases the others.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::consumer::StartAt;
 use milena::properties::ClientKind;
-use milena::{Admin, ShareConsumer, ShareRecord};
+use milena::{Admin, ShareConsumer, ShareRecord, TopicPartition};
 use tokio::time::timeout;
 
 use super::member::{CLOSE_TIMEOUT, tolerate};
@@ -50,7 +51,7 @@ pub(super) async fn consume(
     if let Some(decoder) = printer.decoder() {
         tokio::select! {
             ready = decoder.wait_for_registry(args.topics()) => ready?,
-            () = stop.first_signal() => return Ok(stopped_outcome(args, stop)),
+            () = stop.first_signal() => return Ok(stopped_outcome(args, stop).await),
         }
     }
 
@@ -143,6 +144,7 @@ impl ShareMember<'_> {
                         accepted: 0,
                         committed_at: Instant::now(),
                         max_poll_interval: self.max_poll_interval,
+                        refused: BTreeSet::new(),
                     };
                     printer.print_shared(&records, &mut membership).await?;
                     printed_at = Instant::now();
@@ -245,6 +247,23 @@ struct PrintingShareMember<'a> {
     accepted: usize,
     committed_at: Instant,
     max_poll_interval: Duration,
+    /// The partitions in which an acknowledgement has failed. Their locks are lost, or the broker
+    /// refuses to renew them, so each further renewal would only repeat the warning.
+    refused: BTreeSet<TopicPartition>,
+}
+
+impl PrintingShareMember<'_> {
+    async fn commit(&mut self) -> milena::Result<()> {
+        for (partition, result) in self.consumer.commit_per_partition().await {
+            if let Err(failure) = result {
+                self.refused.insert(partition);
+                tolerate(failure.error)?;
+            }
+        }
+
+        self.committed_at = Instant::now();
+        Ok(())
+    }
 }
 
 impl Membership for PrintingShareMember<'_> {
@@ -257,8 +276,7 @@ impl Membership for PrintingShareMember<'_> {
 
     async fn commit_if_due(&mut self) -> anyhow::Result<()> {
         if self.committed_at.elapsed() >= CHECK_INTERVAL {
-            self.consumer.commit().await.or_else(tolerate)?;
-            self.committed_at = Instant::now();
+            self.commit().await?;
         }
         Ok(())
     }
@@ -266,6 +284,8 @@ impl Membership for PrintingShareMember<'_> {
     /// Never drops a record, even if its lock is lost. It may then be printed twice, but if it were
     /// dropped at each delivery, the group would give it up without anybody having printed it.
     async fn keep_alive(&mut self) -> anyhow::Result<bool> {
+        // Commit first, because only a commit tells whether the last renewal was refused.
+        self.commit().await?;
         self.keep_locks(Duration::ZERO);
 
         // Any poll restarts max.poll.interval.ms. As long as a locked record lacks its
@@ -282,7 +302,12 @@ impl Membership for PrintingShareMember<'_> {
 
     fn keep_locks(&mut self, extra: Duration) {
         for record in &self.records[self.accepted..] {
-            record.keep_locked(self.max_poll_interval + extra);
+            let is_refused = |refused: &TopicPartition| {
+                refused.partition == record.partition && refused.topic == record.topic
+            };
+            if !self.refused.iter().any(is_refused) {
+                record.keep_locked(self.max_poll_interval + extra);
+            }
         }
     }
 }

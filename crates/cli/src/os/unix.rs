@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
+use rustix::io::{Errno, ioctl_fionread};
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -84,6 +84,12 @@ pub(crate) fn wait_for_room_in_stdout(timeout: Duration) -> bool {
         timeout.as_ref(),
     );
     !matches!(ready, Ok(0) | Err(Errno::INTR))
+}
+
+/// Returns how many bytes the reader has not yet taken from the pipe of standard output. Only Linux
+/// is known to tell this to the writer. Other systems may always report 0.
+pub(crate) fn unread_bytes_in_stdout() -> Option<u64> {
+    ioctl_fionread(io::stdout()).ok()
 }
 
 /// Creates a directory that only this user can access.

@@ -42,6 +42,11 @@ pub(crate) fn wait_for_room_in_stdout(_: Duration) -> bool {
     true
 }
 
+/// Always `None`: the writer of a pipe cannot see how much of it is read.
+pub(crate) fn unread_bytes_in_stdout() -> Option<u64> {
+    None
+}
+
 /// The directory inherits the permissions of its parent.
 pub(crate) fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir(dir)

@@ -124,6 +124,68 @@ async fn command_11_slow_reader_gets_each_record_of_a_share_group_once() {
     read_slowly(SHARE_GROUP).await;
 }
 
+/// For 10 s, which is longer than the poll interval and a lock, the reader takes 2,500 bytes. That
+/// is less than a page, so the pipe never has room.
+#[cfg(target_os = "linux")]
+async fn read_less_than_a_page(group: &str) {
+    use std::io::Read as _;
+
+    let topic = Topic::new(1, SHORT_LOCKS);
+    let command = format!("consume t -e {group} -X max.poll.interval.ms=6000");
+    let mut consumer = topic.sandbox.start(&words(&command));
+    let mut output = consumer.stdout();
+
+    let mut printed = String::new();
+    output.by_ref().take(10).read_to_string(&mut printed).unwrap();
+    let mut pace = tokio::time::interval(PACE);
+    for _ in 0..250 {
+        pace.tick().await;
+        output.by_ref().take(10).read_to_string(&mut printed).unwrap();
+    }
+    output.read_to_string(&mut printed).unwrap();
+
+    assert_each_record_once(printed.lines().map(parse_number).collect(), group);
+    let finished = consumer.finish();
+    assert!(finished.status.success() && !finished.stderr.contains("leaving"), "{finished:?}");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+#[ignore = "second tier: it outlasts the poll interval and the locks"]
+async fn command_11_reader_that_takes_less_than_a_page_gets_each_record_once() {
+    for group in [GROUP, SHARE_GROUP] {
+        read_less_than_a_page(group).await;
+    }
+}
+
+#[tokio::test]
+async fn command_11_refused_renewal_is_not_repeated() {
+    let locks =
+        "group.share.min.record.lock.duration.ms=2000 group.share.record.lock.duration.ms=2000";
+    let topic = Topic::new(1, locks);
+    topic.sandbox.ok(&words("configs alter -g q share.renew.acknowledge.enable=false"));
+    let mut reader = topic.consume(SHARE_GROUP);
+
+    // The reader never gets to the last record, so only a renewal can fail for it.
+    let errors = reader.consumer.error_lines();
+    let (sender, refusals) = mpsc::channel();
+    thread::spawn(move || {
+        for line in errors.filter(|line| line.contains("to 399 may be processed twice")) {
+            _ = sender.send(line);
+        }
+    });
+    refusals.recv_timeout(LIMIT).expect("a refused renewal");
+
+    let mut pace = tokio::time::interval(PACE);
+    for _ in 0..20 {
+        pace.tick().await;
+        assert!(reader.read_line());
+    }
+
+    reader.consumer.kill();
+    assert_eq!(Vec::from_iter(refusals), Vec::<String>::new());
+}
+
 #[test]
 #[ignore = "second tier: it outlasts the poll interval and the locks"]
 fn command_11_reader_that_stops_leaves_the_records_to_other_members() {
@@ -207,6 +269,22 @@ fn command_12_signal_ends_after_a_whole_line_and_a_commit_and_tells_of_a_missed_
         if group != "--group=" {
             assert_each_record_once([numbers, topic.rest(group)].concat(), &case);
         }
+    }
+}
+
+/// Ctrl-C in a terminal also ends the reader. The command is suspended meanwhile, so that it finds
+/// the signal and the closed output at the same moment.
+#[test]
+fn command_12_signal_that_also_closes_the_output_tells_of_a_missed_end() {
+    let topic = Topic::new(1, "");
+    for group in ["--group=", GROUP, SHARE_GROUP] {
+        let Reader { consumer, lines, .. } = topic.consume(&format!("-e {group}"));
+
+        consumer.signal(Signal::STOP);
+        consumer.signal(Signal::INT);
+        drop(lines);
+        consumer.signal(Signal::CONT);
+        assert_eq!(consumer.finish().status.code(), Some(130), "{group}");
     }
 }
 
