@@ -1,5 +1,7 @@
 //! Longer stories around one recreation, each with a topic and clients of its own.
 
+use std::time::Duration;
+
 use milena::{ErrorKind, GroupConsumer, Record, Result, TopicPartition, TransactionalProducer};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -9,10 +11,13 @@ use super::{
     CALL_TIMEOUT, OrViolation, client_properties, draw_protocol, expect_refusal,
     producer_properties,
 };
-use crate::plan::ms;
+use crate::plan::{ms, secs};
 use crate::rng::SimRng;
 use crate::scripts::ScriptResult;
 use crate::sim::Sim;
+
+/// The default of session.timeout.ms.
+const SESSION_TIMEOUT: Duration = secs(45);
 
 /// Two members share one partition, so one of them is idle and does not see the recreation. When
 /// it takes over, it must continue at the commit that the other one has made in the new topic.
@@ -49,13 +54,22 @@ pub(super) async fn take_over(
     }
 
     let [active, mut idle] = members;
+    let epoch_before = coordinator_epoch(sim);
     active.close(CALL_TIMEOUT).await.or_violation("close")?;
     let committed = log_of(cluster, &partition).len();
     cluster.write(&partition, 2).await?;
 
     let mut received = Received::default();
     while received.of(0).len() < 2 {
-        let polled = timeout(CALL_TIMEOUT, idle.poll()).await;
+        let mut polled = timeout(CALL_TIMEOUT, idle.poll()).await;
+
+        // After a restart, the coordinator returns to its preferred broker at some later time. As
+        // in Kafka, a classic group is stored only when its rebalance is complete, so the next
+        // coordinator may still have the member that has left, until its session ends.
+        if polled.is_err() && coordinator_epoch(sim) != epoch_before {
+            sim.visit("changed cluster: the coordinator moved during a takeover");
+            polled = timeout(SESSION_TIMEOUT, idle.poll()).await;
+        }
         received.add(polled.map_err(|_| "stalled after a change: the takeover")?, "takeover")?;
     }
 
@@ -65,6 +79,12 @@ pub(super) async fn take_over(
     }
     sim.visit("changed cluster: an idle member took over");
     Ok(())
+}
+
+/// The leader epoch of the only partition that stores the groups.
+fn coordinator_epoch(sim: &Sim) -> Option<i32> {
+    let state = sim.registry.cluster_state();
+    Some(state.topics.get("__consumer_offsets")?.partitions.first()?.leader_epoch)
 }
 
 fn log_of<'a>(cluster: &'a ModelledCluster, partition: &TopicPartition) -> &'a [i64] {
