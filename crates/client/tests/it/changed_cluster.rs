@@ -59,7 +59,9 @@ impl Fixture {
 
     fn member(&self, reset: &str) -> TestResult<GroupConsumer> {
         let builder = Consumer::from_properties(self.properties()).group("billing");
-        Ok(builder.set("auto.offset.reset", reset).set("group.protocol", "consumer").build()?)
+        // A commit that meets a recreation would make the consumer refresh its metadata.
+        let builder = builder.set("enable.auto.commit", "false").set("auto.offset.reset", reset);
+        Ok(builder.set("group.protocol", "consumer").build()?)
     }
 
     async fn write(&self, count: usize) -> TestResult {

@@ -104,13 +104,22 @@ async fn start_reads_the_whole_new_topic(bootstrap: &str) -> Result<()> {
 async fn idle_member_continues_at_the_commit(bootstrap: &str) -> Result<()> {
     let topic = "recreated-takeover";
     create(bootstrap, topic, 1).await?;
-    let join = || {
+    write(bootstrap, topic, 1).await?;
+    let join = async || {
         let builder = Consumer::builder(bootstrap).group(topic).set("enable.auto.commit", "false");
-        let builder = builder.set("heartbeat.interval.ms", "200");
+        let builder = builder.set("heartbeat.interval.ms", "200").set("fetch.max.wait.ms", "50");
         let mut member = builder.set("auto.offset.reset", "earliest").build()?;
-        member.subscribe([topic]).map(|()| member)
+
+        // A new connection causes a refresh, so let the member open all of its connections now.
+        member.assign([(TopicPartition::new(topic, 0), StartAt::Committed)])?;
+        timeout(LIMIT, member.poll()).await??;
+        member.unsubscribe().await?;
+
+        member.subscribe([topic])?;
+        member.metadata().refresh().await?;
+        anyhow::Ok(member)
     };
-    let mut members = [join()?, join()?];
+    let mut members = [join().await?, join().await?];
     timeout(LIMIT, wait_until_both_have_joined(&mut members)).await??;
 
     recreate(bootstrap, topic, 1).await?;
