@@ -482,7 +482,7 @@ const STATIC_MEMBER: [(&str, &str); 2] =
 
 fn member_ids(cluster: &TestCluster) -> Vec<String> {
     let listed = cluster.consumer(0, &[]).fetch_group_list(Some("g"), LONG).unwrap();
-    let members = listed.groups().iter().flat_map(|group| group.members());
+    let members = listed.groups().iter().flat_map(rdkafka::groups::GroupInfo::members);
     members.map(|member| member.id().to_owned()).collect()
 }
 

@@ -71,7 +71,7 @@ async fn metadata_contains_all_brokers() -> Result<()> {
             ticks.tick().await;
             view = watch.refresh().await?;
         }
-        milena::Result::Ok(view)
+        anyhow::Ok(view)
     };
     let view = timeout(LIMIT, complete_view).await.context("no metadata for all brokers")??;
 

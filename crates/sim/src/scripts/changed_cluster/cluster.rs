@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milena::admin::{AclBinding, AclOperation, NewPartitions, ResourcePattern};
+use milena::admin::{AclBinding, AclOperation, NewPartitions, PerItem, ResourcePattern};
 use milena::consumer::StartAt;
 use milena::{Admin, ErrorCode, GroupConsumer, Producer, Record, TopicPartition};
 use milena_protocol::messages::MetadataResponseTopic;
@@ -133,7 +133,7 @@ impl ModelledCluster {
     async fn grow(&mut self, name: &'static str, total: i32) -> ScriptResult {
         note!(self.sim.trace, "{name} grows to {total} partitions");
         let grown = self.admin.create_partitions([NewPartitions::new(name, total)]).await;
-        grown.and_then(|results| results.one()).or_violation("create_partitions")?;
+        grown.and_then(PerItem::one).or_violation("create_partitions")?;
 
         self.topics.entry(name).or_default().logs.push(Vec::new());
         self.wait_until_reported(name).await
@@ -143,9 +143,9 @@ impl ModelledCluster {
         note!(self.sim.trace, "{name} is denied: {is_denied}");
         let acl = AclBinding::deny("User:*", AclOperation::All, ResourcePattern::topic(name));
         let changed = if is_denied {
-            self.admin.create_acls([acl]).await.and_then(|results| results.one())
+            self.admin.create_acls([acl]).await.and_then(PerItem::one)
         } else {
-            self.admin.delete_acls([acl]).await.and_then(|results| results.one()).map(drop)
+            self.admin.delete_acls([acl]).await.and_then(PerItem::one).map(drop)
         };
         changed.or_violation("change an ACL")?;
 
