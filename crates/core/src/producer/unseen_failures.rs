@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::{BatchCompletion, ProduceError};
+use super::ProduceError;
 use crate::client::{Completion, RequestManager, Turn};
 use crate::error::Error;
 use crate::sync::{AtomicBool, Mutex, Ordering};
@@ -94,8 +94,8 @@ struct UnreadFailures {
 #[derive(Debug)]
 struct UnreadFailure {
     unread: Undelivered,
-    /// It lives for as long as a delivery can read the error.
-    batch: Weak<BatchCompletion>,
+    /// The batch's completion, which lives for as long as a delivery can read the error.
+    batch: Weak<dyn Send + Sync>,
 }
 
 impl UnreadFailures {
@@ -128,14 +128,16 @@ impl UnseenFailures {
         &self,
         id: FailureId,
         unread: Undelivered,
-        batch: &Arc<BatchCompletion>,
+        batch: &Arc<impl Send + Sync + 'static>,
     ) {
         let mut all = self.unread.lock();
         if all.failures.len() >= all.merge_at.max(MERGE_AT_MIN) {
             all.merge_abandoned();
             all.merge_at = 2 * all.failures.len();
         }
-        all.failures.insert(id, UnreadFailure { unread, batch: Arc::downgrade(batch) });
+
+        let batch = Arc::downgrade(batch);
+        all.failures.insert(id, UnreadFailure { unread, batch });
     }
 
     /// Notes that a caller has read the error of one record.
