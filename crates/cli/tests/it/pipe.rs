@@ -98,7 +98,7 @@ fn assert_each_record_once(mut numbers: Vec<usize>, case: &str) {
 
 /// The reader needs 13 s for the part of the poll that does not fit into the pipe, which is twice
 /// the poll interval and twice a lock.
-async fn read_slowly(group: &str) {
+async fn check_slow_reader(group: &str) {
     let topic = Topic::new(1, SHORT_LOCKS);
     let mut reader = topic.consume(&format!("-e {group} -X max.poll.interval.ms=6000"));
 
@@ -115,19 +115,19 @@ async fn read_slowly(group: &str) {
 #[tokio::test]
 #[ignore = "second tier: it outlasts the poll interval"]
 async fn command_11_slow_reader_gets_each_record_of_a_group_once() {
-    read_slowly(GROUP).await;
+    check_slow_reader(GROUP).await;
 }
 
 #[tokio::test]
 #[ignore = "second tier: it outlasts the poll interval and the locks"]
 async fn command_11_slow_reader_gets_each_record_of_a_share_group_once() {
-    read_slowly(SHARE_GROUP).await;
+    check_slow_reader(SHARE_GROUP).await;
 }
 
 /// For 10 s, which is longer than the poll interval and a lock, the reader takes 2,500 bytes. That
 /// is less than a page, so the pipe never has room.
 #[cfg(target_os = "linux")]
-async fn read_less_than_a_page(group: &str) {
+async fn check_reader_of_less_than_a_page(group: &str) {
     use std::io::Read as _;
 
     let topic = Topic::new(1, SHORT_LOCKS);
@@ -154,7 +154,7 @@ async fn read_less_than_a_page(group: &str) {
 #[ignore = "second tier: it outlasts the poll interval and the locks"]
 async fn command_11_reader_that_takes_less_than_a_page_gets_each_record_once() {
     for group in [GROUP, SHARE_GROUP] {
-        read_less_than_a_page(group).await;
+        check_reader_of_less_than_a_page(group).await;
     }
 }
 
@@ -294,6 +294,8 @@ fn command_12_closed_output_before_the_end_is_no_error() {
     for group in ["--group=", GROUP, SHARE_GROUP] {
         let Reader { consumer, lines, .. } = topic.consume(&format!("-e {group}"));
         drop(lines);
-        consumer.finish().ok();
+
+        let finished = consumer.finish();
+        assert!(finished.status.success(), "{group}: {finished:?}");
     }
 }

@@ -504,7 +504,9 @@ fn rdkafka_69_static_member_leaves_when_it_unsubscribes() {
             drop(consumer);
         }
 
-        wait_for_partitions(&member::<Recorder>(&cluster, "t", &[]), 1);
+        let successor = member::<Recorder>(&cluster, "t", &[]);
+        wait_for_partitions(&successor, 1);
+        assert_eq!(member_ids(&cluster).len(), 1, "dropped: {is_dropped}");
     }
 }
 
