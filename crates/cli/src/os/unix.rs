@@ -89,7 +89,7 @@ pub(crate) fn wait_for_room_in_stdout(timeout: Duration) -> bool {
 /// Returns how many bytes the reader has not yet taken from the pipe of standard output. Only Linux
 /// is known to tell this to the writer. Other systems may always report 0.
 pub(crate) fn unread_bytes_in_stdout() -> Option<u64> {
-    ioctl_fionread(io::stdout()).ok()
+    ioctl_fionread(io::stdout().as_fd()).ok()
 }
 
 /// Creates a directory that only this user can access.
