@@ -156,8 +156,12 @@ export async function download(locator) {
 }
 
 /** A cluster with the earthquakes and the group `billing`, which has read none of them, and a page that may write. */
-export const quakes = shared(async () => {
-  const bootstrap = process.env.UI_TEST_BOOTSTRAP ?? (await startBroker('quakes')).address;
+export const quakes = shared(async () => startWithQuakes(process.env.UI_TEST_BOOTSTRAP ?? (await startBroker('quakes')).address));
+
+/** A second such cluster, for tests that add many topics. The overview lists only twenty, and other tests look for `quakes` there. */
+export const crowded = shared(async () => startWithQuakes((await startBroker('crowded')).address));
+
+async function startWithQuakes(bootstrap) {
   const run = (args, input) => milena([...args, '-b', bootstrap], input);
   const createTopic = async (name, records, ...options) => {
     await run(['topics', 'create', '-t', name, ...options]);
@@ -169,7 +173,7 @@ export const quakes = shared(async () => {
   const createGroup = (name) => run(['groups', 'reset', name, '--create', '-t', 'quakes', '--to-earliest']);
   await createGroup('billing');
   return { ...(await startUi(['-b', bootstrap, '--allow-writes'])), bootstrap, run, createTopic, createGroup, lines };
-});
+}
 
 /** Two brokers of which the second is dead. The topic `strict` needs both, and `mute` has only the first. */
 export const halved = shared(async () => {

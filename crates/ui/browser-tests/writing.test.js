@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { api, button, eventually, expectCount, expectText, field, milena, open, parseLines, quakes, request, rowsOf, schemaful, scratch, startBroker, startUi, visit } from './support.js';
+import { api, button, crowded, eventually, expectCount, expectText, field, milena, open, parseLines, request, rowsOf, schemaful, scratch, startBroker, startUi, visit } from './support.js';
 
 const produceButton = (page) => button(page.locator('aside'), 'Produce');
 
@@ -23,7 +23,7 @@ async function clickAgain(locator) {
 }
 
 test('ui_44_double_click_and_held_key_produce_once', async () => {
-  const ui = await quakes();
+  const ui = await crowded();
   await ui.createTopic('once', [], '-p', 1);
   const page = await open(ui, 'topics/once?produce=new', {});
   const writes = watchWrites(page);
@@ -46,7 +46,7 @@ test('ui_44_double_click_and_held_key_produce_once', async () => {
 });
 
 test('ui_44_opening_a_dialog_does_not_submit_it', async () => {
-  const ui = await quakes();
+  const ui = await crowded();
   await ui.createTopic('unasked', [], '-p', 1);
   const page = await open(ui, 'topics/unasked/partitions', {});
   const writes = watchWrites(page);
@@ -79,7 +79,7 @@ test('ui_44_double_click_does_not_undo_a_fault', async () => {
 });
 
 test('ui_45_key_goes_to_its_partition_after_the_topic_has_changed', async () => {
-  const ui = await quakes();
+  const ui = await crowded();
   const keys = ['a', 'b', 'c', 'd'];
   const expectSamePartitionsAsCommand = async () => {
     await ui.run(['produce', '-t', 'resized', '-J'], keys.map((key) => `${JSON.stringify({ key, payload: '' })}\n`).join(''));
@@ -101,7 +101,7 @@ test('ui_45_key_goes_to_its_partition_after_the_topic_has_changed', async () => 
 });
 
 test('ui_45_record_does_not_bring_a_deleted_topic_back', async () => {
-  const ui = await quakes();
+  const ui = await crowded();
   await api(ui, 'topics', { name: 'gone', partitions: 2 });
   await ui.run(['topics', 'delete', '-t', 'gone']);
   await eventually(async () => assert.doesNotMatch(await ui.run(['topics', 'list']), /^gone /m));
@@ -126,7 +126,7 @@ test('ui_45_form_has_a_schema_that_is_newer_than_the_page', async () => {
 });
 
 test('ui_45_preview_of_a_move_follows_the_topic', async () => {
-  const ui = await quakes();
+  const ui = await crowded();
   await ui.createTopic('piling', [{ payload: 'a' }], '-p', 1);
   await ui.run(['groups', 'reset', 'piling', '--create', '-t', 'piling', '--to-earliest']);
   // A move makes the server poll the groups, so the test need not wait for the interval.
@@ -143,7 +143,7 @@ test('ui_45_preview_of_a_move_follows_the_topic', async () => {
 });
 
 test('ui_46_page_of_one_cluster_does_not_write_to_another', async () => {
-  const [first, second] = await Promise.all([quakes(), startBroker('second')]);
+  const [first, second] = await Promise.all([crowded(), startBroker('second')]);
   await Promise.all([first.bootstrap, second.address].map((address) => milena(['topics', 'create', 'namesake', '-b', address])));
   const before = await startUi(['-b', first.bootstrap, '--allow-writes']);
   const page = await open(before, 'topics/namesake/settings', {});
@@ -159,7 +159,7 @@ test('ui_46_page_of_one_cluster_does_not_write_to_another', async () => {
 });
 
 test('mistyped_partition_is_refused', async () => {
-  const ui = await quakes();
+  const ui = await crowded();
   await ui.createTopic('wide', [], '-p', 65);
   const page = await open(ui, 'topics/wide?produce=new');
   await field(page.locator('aside'), 'Partition').fill('6o');
