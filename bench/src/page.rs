@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use crate::client::Client;
 use crate::comparison::{self, CPU, Cell, MEMORY};
-use crate::results::{Results, distinct, median, number};
+use crate::results::{Results, distinct, median, number, range};
 use crate::saved::Saved;
 use crate::sections::{Section, dead_host, embedded, service};
 use crate::workload::ROUNDS;
@@ -214,14 +214,13 @@ fn section_table(saved: &Saved, section: &Section, results: &Results) -> String 
                 &best_peer_rows(section, results),
             );
         }
+        "dead-host" => return dead_host_table(saved, results),
         "broker-start" => {
             let client = |case| if case == embedded::KAFKA_START { "kafka" } else { "milena" };
             results.cases().into_iter().map(|case| (case, case, client(case))).collect()
         }
-        name => {
-            // The other cases with a dead host have no peers, and are among the targets.
-            let first = results.cases().first().copied().unwrap_or_default();
-            let case = if name == "dead-host" { dead_host::PRODUCER } else { first };
+        _ => {
+            let case = results.cases().first().copied().unwrap_or_default();
             results.clients(case).into_iter().map(|client| (client, case, client)).collect()
         }
     };
@@ -237,6 +236,18 @@ fn section_table(saved: &Saved, section: &Section, results: &Results) -> String 
     }
     let headings: Vec<_> = columns.iter().map(|column| column.1).collect();
     table(saved, &format!("program | {}", headings.join(" | ")), &rows)
+}
+
+/// Returns the waits of the producers. The other cases with a dead host have no peers, and are among
+/// the targets.
+fn dead_host_table(saved: &Saved, results: &Results) -> String {
+    let mut rows = Vec::new();
+    for client in results.clients(dead_host::PRODUCER) {
+        let waits = results.values(dead_host::PRODUCER, client, "late_s");
+        let cells = format!("{client} | {} | {}", number(median(&waits)), range(&waits));
+        rows.push((dead_host::ONE_LOOP.name, cells));
+    }
+    table(saved, "program | wait beyond the leader change, s | range", &rows)
 }
 
 #[cfg(test)]

@@ -123,6 +123,11 @@ pub fn median(values: &[f64]) -> f64 {
     quantile(values, 0.5)
 }
 
+/// Formats the smallest and the largest value.
+pub fn range(values: &[f64]) -> String {
+    format!("{} to {}", number(quantile(values, 0.0)), number(quantile(values, 1.0)))
+}
+
 /// Formats a number with about three digits.
 pub fn number(value: f64) -> String {
     match value.abs() {

@@ -4,7 +4,7 @@
 use crate::client::Client;
 use crate::comparison::{self, CPU, Cell, MEMORY, best, is_peer};
 use crate::plot::Panel;
-use crate::results::{distinct, median, number, quantile};
+use crate::results::{distinct, median, number, range};
 use crate::saved::Saved;
 use crate::sections::{Section, dead_host, embedded, links, service};
 use crate::targets;
@@ -55,19 +55,19 @@ pub fn sentences(saved: &Saved) -> String {
     let shares = |section, word: &str| {
         let cases = saved.results(section).cases().into_iter().filter(|case| case.contains(word));
         let percents: Vec<f64> = cases.map(|case| percent([section, case, CPU])).collect();
-        format!("{} to {} %", number(quantile(&percents, 0.0)), number(quantile(&percents, 1.0)))
+        format!("{} %", range(&percents))
     };
     let rate = |is_tuned| {
         let (name, rate) = peer(LINK, is_tuned);
         format!("{} MB/s ({name})", number(rate))
     };
+    let waits_of = |row: &str| saved.results(DEAD_HOST[0]).values(DEAD_HOST[1], row, DEAD_HOST[2]);
     let waits = |is_tuned: bool| {
         let mut rows = saved.results(DEAD_HOST[0]).clients(DEAD_HOST[1]);
         rows.retain(|row| is_peer(row) && row.ends_with(", tuned") == is_tuned);
-        let waits: Vec<f64> = rows.into_iter().map(|row| figure(DEAD_HOST, row)).collect();
-        format!("{} to {} s", number(quantile(&waits, 0.0)), number(quantile(&waits, 1.0)))
+        let waits: Vec<f64> = rows.into_iter().flat_map(waits_of).collect();
+        range(&waits)
     };
-    let our_waits = saved.results(DEAD_HOST[0]).values(DEAD_HOST[1], "milena", DEAD_HOST[2]);
     let kafka_start_s = figure(["broker-start", embedded::KAFKA_START, "ms"], "kafka") / 1e3;
     [
         format!(
@@ -99,11 +99,10 @@ pub fn sentences(saved: &Saved) -> String {
         ),
         format!(
             "**Failover.** When [a broker's host dies](benchmark-results.md#a-host-dies), \
-            Milena's records wait {} s longer than Kafka needs to elect new leaders ({} to {} s, \
-            with three replicas). The other clients add {}, or {} with short timeouts.",
-            ours(DEAD_HOST),
-            number(quantile(&our_waits, 0.0)),
-            number(quantile(&our_waits, 1.0)),
+            Milena's records wait {} s longer than Kafka needs to elect new leaders. In the same \
+            elections, the other clients add {} s with their defaults, and {} s when they are \
+            tuned to timeouts of 2 s or less.",
+            range(&waits_of("milena")),
             waits(false),
             waits(true)
         ),

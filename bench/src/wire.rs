@@ -10,8 +10,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use milena_protocol::messages::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, FindCoordinatorRequest, MetadataRequest,
-    MetadataRequestTopic, MetadataResponse,
+    DeleteTopicsRequest, ElectLeadersRequest, FindCoordinatorRequest, ListOffsetsPartition,
+    ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic, MetadataResponse,
 };
 use milena_protocol::{
     Decoder, ErrorCode, Message as _, Request, decode_response_header, encode_request,
@@ -32,6 +32,7 @@ const CREATE_TOPICS: i16 = 7;
 const DELETE_TOPICS: i16 = 5;
 const ELECT_LEADERS: i16 = 2;
 const FIND_COORDINATOR: i16 = 3;
+const LIST_OFFSETS: i16 = 7;
 
 /// A connection to one broker.
 #[derive(Debug)]
@@ -110,6 +111,29 @@ impl Wire {
             ..Default::default()
         };
         Ok(View::of(&self.ask(&request, METADATA)?, topic))
+    }
+
+    /// The high watermark of a partition that this broker leads.
+    fn end_offset(&mut self, topic: &str, partition: usize) -> Result<i64> {
+        const LATEST: i64 = -1;
+        const CONSUMER: i32 = -1;
+        let partitions = vec![ListOffsetsPartition {
+            partition_index: i32::try_from(partition)?,
+            timestamp: LATEST,
+            ..Default::default()
+        }];
+        let topics = vec![ListOffsetsTopic { name: topic.to_owned(), partitions }];
+        let request = ListOffsetsRequest { replica_id: CONSUMER, topics, ..Default::default() };
+
+        let response = self.ask(&request, LIST_OFFSETS)?;
+        let found = response.topics.first().and_then(|topic| topic.partitions.first());
+        let found = found.context("no answer for the partition")?;
+        ensure!(
+            found.error_code == ErrorCode::NONE,
+            "the end of {topic}-{partition}: {:?}",
+            found.error_code
+        );
+        Ok(found.offset)
     }
 }
 
@@ -283,6 +307,27 @@ fn controller(bootstrap: &str, topic: &str) -> Result<Wire> {
         return Wire::connect(controller);
     }
     bail!("no broker answers at {bootstrap}")
+}
+
+/// Waits until each of these partitions, which `leader` leads, has grown since the call.
+///
+/// # Errors
+/// It takes longer than `timeout`, or the broker does not respond.
+pub fn wait_for_writes(
+    leader: &mut Wire,
+    topic: &str,
+    partitions: &[usize],
+    timeout: Duration,
+) -> Result<()> {
+    let until = Instant::now() + timeout;
+    for &partition in partitions {
+        let before = leader.end_offset(topic, partition)?;
+        while leader.end_offset(topic, partition)? == before {
+            ensure!(Instant::now() < until, "nothing was written within {timeout:?}");
+            thread::sleep(POLL_INTERVAL);
+        }
+    }
+    Ok(())
 }
 
 /// Waits until all partitions in `sick` have a leader other than `dead`, and returns the time. Asks

@@ -78,6 +78,7 @@ func main() {
 	values := flag.String("values", "", "")
 	warmUp := flag.Int("warm-up", 0, "")
 	timeout := flag.Int("timeout", 0, "milliseconds for requests and connections")
+	dialTimeout := flag.Int("dial-timeout", 0, "milliseconds for connections, instead of the value of -timeout")
 	defaults := flag.Bool("defaults", false, "keep the default sizes of batches and buffers")
 	batchBytes := flag.Int("batch-bytes", 1000000, "")
 	flag.Parse()
@@ -94,6 +95,9 @@ func main() {
 	if *timeout > 0 {
 		limit := time.Duration(*timeout) * time.Millisecond
 		opts = append(opts, kgo.ProduceRequestTimeout(limit/2), kgo.RequestTimeoutOverhead(limit/2), kgo.DialTimeout(limit), kgo.MetadataMinAge(250*time.Millisecond))
+	}
+	if *dialTimeout > 0 {
+		opts = append(opts, kgo.DialTimeout(time.Duration(*dialTimeout)*time.Millisecond))
 	}
 	opts = append(opts, kgo.SeedBrokers(strings.Split(*boot, ",")...), kgo.DefaultProduceTopic(*topic), kgo.ProducerLinger(time.Duration(*linger)*time.Millisecond),
 		kgo.ProducerBatchCompression(compression(*codec)))

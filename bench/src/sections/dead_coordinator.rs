@@ -17,7 +17,7 @@ use crate::workload::{Topic, unique_name};
 
 pub const CASES: [&str; 4] =
     ["a consumer polls", "a member polls and commits", "transactions", "admin calls"];
-const CALL_INTERVAL: Duration = Duration::from_millis(20);
+const CALL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Clients of Milena that repeat their calls. Dropping it stops them.
 pub struct Callers {

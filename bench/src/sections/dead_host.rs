@@ -13,7 +13,7 @@ use super::dead_coordinator::{CASES, Callers};
 use crate::bench::Bench;
 use crate::client::{Client, Task};
 use crate::host_down::PortDown;
-use crate::program::{Ended, Program};
+use crate::program::{Ended, Program, Running};
 use crate::results::{Figures, quantile};
 use crate::wire::{self, Placement, Wire};
 use crate::workload::{Cluster, Contestant, ROUNDS, Topic, Workload};
@@ -21,24 +21,22 @@ use crate::workload::{Cluster, Contestant, ROUNDS, Topic, Workload};
 pub const ONE_LOOP: Section = Section {
     name: "dead-host",
     title: "A host dies",
-    text: "Each producer sends 150 records/s to 6 partitions in turn. The topic has three replicas and `min.insync.replicas=2`, as
-[we advise](broker-dies.md#what-you-do), and the brokers have Kafka's default timeouts. After 10 s, the host that leads two of the partitions
-dies: its packets vanish, and its process is frozen. We measure the longest wait of a record for these two partitions, and a separate client
-records when Kafka moves the leaders. A run fails if a record is lost or duplicated. If a client seems to recover before the leaders have
-moved, the failure is repeated for all.
+    text: "Each producer sends 60 records/s to the 6 partitions of its own topic. The topics have three replicas and `min.insync.replicas=2`, as
+[we advise](broker-dies.md#what-you-do), and the brokers have Kafka's default timeouts. All producers run at the same time, so they go through
+the same election. When each has been writing for at least 5 s, the host that leads two partitions of each topic dies: its packets vanish, and
+its process is frozen. We measure the longest wait of a record for these two partitions, and subtract the time that Kafka needs to move the
+leaders, which a separate client observes. A run fails if a record is lost or duplicated.
 
-The first failover only warms up the brokers' JVMs, and does not count. Then, in each round, Milena's clients run together through one such
-failure, and all peers run together through another. All use their default timeouts, except that `tuned` peers allow 2 s for requests and
-connections.
+There are five rounds, after one that warms up the brokers' JVMs. All clients use their default timeouts, except that `tuned` peers allow 2 s
+for requests and connections. franz-go gets only 0.2 s for a connection, because it works through its queued requests one by one, and tries to
+connect twice for each. We have not measured what such short timeouts cost when a broker is merely slow.
 
 The wait can include a second that no client can avoid. The new leader acknowledges a record only when the surviving follower has copied it.
 If that follower asks before the new leader has learned of its election, it gets an error, and pauses for `replica.fetch.backoff.ms`, which is
-1 s by default. This happens only in some elections, so the plot also shows Milena's range. A few rounds can miss it: in other runs with
-three replicas, Milena's producer has waited up to 2.6 s. And because Milena and the peers go through different elections, a difference of
-about a second says little.
+1 s by default. This happens only in some elections, and five rounds can miss it.
 
-For the targets, consumers, transactions and admin clients repeat their call every 20 ms. The dead host is also their
-coordinator. The consumers read from a live producer, so their wait includes its failover.",
+For the targets, Milena's consumers, transactions and admin clients repeat their call every 100 ms during the same failures. The dead host is
+also their coordinator. The consumers read from a live producer, so their wait includes its failover.",
     columns: &[
         ("late_s", "wait beyond the leader change, s"),
         ("worst_s", "longest wait, s"),
@@ -84,7 +82,20 @@ const THREE_REPLICAS: Replicas =
 const TWO_REPLICAS: Replicas = [&[3, 1], &[1, 2], &[2, 1], &[3, 2], &[1, 2], &[2, 1]];
 /// The partitions that the dead host leads.
 const SICK: [usize; 2] = [0, 3];
-const FAULT_AFTER: Duration = Duration::from_secs(10);
+/// An election adds a second to every wait or to none, so this section needs more rounds than the
+/// others.
+const ELECTIONS: usize = 5;
+/// The host dies when every program has been writing to it for this time.
+const WRITING_TIME: Duration = Duration::from_secs(5);
+/// The time that a program has for its first records.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The programs send for this number of seconds. It covers the starts of the other programs, and
+/// then the election or the watched time.
+const SENDING_SECONDS: u64 = 50;
+/// The programs end when their records are acknowledged, which can be a minute after the election.
+const RUN_TIMEOUT: Duration = Duration::from_secs(180);
+/// The healthy loop is measured for this number of seconds after the fault.
+const WATCHED_SECONDS: usize = 20;
 /// The time for which the callers go on after the leader change.
 const WATCH_TIME: Duration = Duration::from_secs(5);
 /// How often a fault is played before its round fails.
@@ -136,6 +147,11 @@ struct FaultRun {
     ended: Result<Ended>,
 }
 
+/// Starts the programs, and kills the host when all of them are writing to it.
+///
+/// A fault at a fixed time would not do. A client that is still connecting meets its timeout for
+/// connections, and not the much longer one for requests. The programs start one after the other,
+/// because their starts would otherwise compete for the cores.
 fn run_across_fault<T>(
     kafka: &RealKafka,
     replicas: Replicas,
@@ -147,14 +163,24 @@ fn run_across_fault<T>(
         .iter()
         .map(|_| topic_on_dead_host(kafka, replicas))
         .collect::<Result<Vec<_>>>()?;
-    let running: Vec<_> =
-        contestants.iter().zip(&topics).map(|(one, topic)| program(one, topic).start()).collect();
-    thread::sleep(FAULT_AFTER);
+    let mut doomed = Wire::connect(&format!("127.0.0.1:{}", kafka.port(DEAD as usize)))?;
+    let mut wait_for_writes = |one: &Contestant, topic: &Topic| {
+        wire::wait_for_writes(&mut doomed, &topic.name, &SICK, START_TIMEOUT)
+            .with_context(|| format!("{} is not writing before the fault", one.name))
+    };
+
+    let mut running = Vec::new();
+    for (one, topic) in contestants.iter().zip(&topics) {
+        let started_at = Instant::now();
+        running.push(program(one, topic).start_within(RUN_TIMEOUT)?);
+        wait_for_writes(one, topic)?;
+        eprintln!("{} is writing after {:.1?}", one.name, started_at.elapsed());
+    }
+    thread::sleep(WRITING_TIME);
+    contestants.iter().zip(&topics).try_for_each(|(one, topic)| wait_for_writes(one, topic))?;
+
     let (fault, (outcome, ended)) = with_dead_host(kafka, &topics[0], || {
-        (
-            after_leader_change(),
-            running.into_iter().map(|running| running?.wait()).collect::<Vec<_>>(),
-        )
+        (after_leader_change(), running.into_iter().map(Running::wait).collect::<Vec<_>>())
     })?;
     Ok((
         fault,
@@ -164,35 +190,41 @@ fn run_across_fault<T>(
 }
 
 fn all_rounds(bench: &mut Bench) -> Result<()> {
-    let kafka = bench.kafka(3)?;
-    let peers = Contestant::all(&Client::ALL[1..]);
-    let tuned = peers.iter().map(|peer| peer.clone().variant("tuned", &["--timeout", "2000"]));
-    let contestants: Vec<_> = peers.iter().cloned().chain(tuned).collect();
+    // These brokers have only the JVM's quick compiler. The optimising one would keep two cores
+    // busy through all rounds, and delay the elections.
+    bench.stop_kafka();
+    let kafka = RealKafka::builder().brokers(3).start()?;
+
+    let mut contestants = Contestant::all(&Client::ALL);
+    contestants.extend(Contestant::all(&Client::ALL[1..]).into_iter().map(with_short_timeouts));
 
     // The brokers' JVMs load their code for elections in the first failover. Its times do not
     // count, but a lost record does.
-    for outcome in fault_under_milena(&kafka)? {
+    for outcome in one_election(&kafka, &Contestant::all(&[Client::Milena]))? {
         outcome.figures.context("the warm-up")?;
     }
 
-    // Milena gets a fault of its own, because many topics slow the brokers' leader change by a
-    // fraction of a second. That would be much of Milena's wait, and is little of a peer's.
-    for _ in 0..bench.rounds(ROUNDS) {
-        add_first_plausible(bench, || fault_under_milena(&kafka))?;
-        add_first_plausible(bench, || Ok(one_loop(&kafka, &contestants, || ())?.2))?;
+    for _ in 0..bench.rounds(ELECTIONS) {
+        add_first_plausible(bench, || one_election(&kafka, &contestants))?;
     }
     Ok(())
 }
 
-/// Plays a fault under Milena's producer and its other clients.
-fn fault_under_milena(kafka: &RealKafka) -> Result<Vec<Outcome>> {
+fn with_short_timeouts(peer: Contestant) -> Contestant {
+    match peer.client {
+        Client::FranzGo => peer.variant("tuned", &["--timeout", "2000", "--dial-timeout", "200"]),
+        _ => peer.variant("tuned", &["--timeout", "2000"]),
+    }
+}
+
+/// Plays one fault under these producers and Milena's other clients.
+fn one_election(kafka: &RealKafka, producers: &[Contestant]) -> Result<Vec<Outcome>> {
     let topic = topic_on_dead_host(kafka, THREE_REPLICAS)?;
     let callers = Callers::start(probe(kafka)?, DEAD, &topic)?;
-    let (fault, calls, mut outcomes) =
-        one_loop(kafka, &Contestant::all(&[Client::Milena]), || {
-            thread::sleep(WATCH_TIME);
-            callers.stop()
-        })?;
+    let (fault, calls, mut outcomes) = one_loop(kafka, producers, || {
+        thread::sleep(WATCH_TIME);
+        callers.stop()
+    })?;
 
     for (case, calls) in CASES.into_iter().zip(calls?) {
         let figures = |worst_s| wait_figures(&fault, worst_s, calls.errors.into());
@@ -212,9 +244,8 @@ struct Outcome {
 /// Plays a fault, and adds its outcomes unless a client seems to have recovered before the
 /// election.
 ///
-/// No client can do that. Either it was not sending yet when the host died, or the probe has seen
-/// the election late. So the other figures of that fault cannot be trusted either, and it is played
-/// again.
+/// No client can do that, so the probe has seen the election late. Then the other figures of that
+/// fault cannot be trusted either, and it is played again.
 fn add_first_plausible(
     bench: &mut Bench,
     mut play: impl FnMut() -> Result<Vec<Outcome>>,
@@ -247,14 +278,20 @@ fn one_loop<T>(
     contestants: &[Contestant],
     after_leader_change: impl FnOnce() -> T,
 ) -> Result<(Fault, T, Vec<Outcome>)> {
-    const RATE: u64 = 150;
-    let workload = Workload::new(24 * RATE).producer(&[
+    // Almost every record is a request of its own, which the brokers replicate. At higher rates,
+    // two cores could not carry eleven producers.
+    const RATE: u64 = 60;
+    // The first records wait for the start of their program, so they do not count.
+    let warm_up_s = WRITING_TIME.as_secs() - 1;
+    let workload = Workload::new(SENDING_SECONDS * RATE).producer(&[
         "--rate",
         &RATE.to_string(),
         "--partitions",
         "6",
         "--sick",
         "0,3",
+        "--warm-up",
+        &warm_up_s.to_string(),
     ]);
     let program = |one: &Contestant, topic: &Topic| workload.program(Task::Produce, topic, one);
     let (fault, outcome, runs) =
@@ -293,7 +330,7 @@ fn two_loops(bench: &mut Bench) -> Result<()> {
     let contestants = Contestant::all(&Client::WITHOUT_KRAFKA);
     let program = |one: &Contestant, topic: &Topic| {
         let program = one.program(Task::TwoLoops).args([&topic.cluster.bootstrap, &topic.name]);
-        program.args([FAULT_AFTER.as_secs() + 21, rate, 2_048])
+        program.args([SENDING_SECONDS, rate, 2_048])
     };
     let (fault, (), runs) =
         run_across_fault(&*bench.kafka(3)?, TWO_REPLICAS, &contestants, program, || ())?;
@@ -307,8 +344,7 @@ fn two_loops(bench: &mut Bench) -> Result<()> {
     Ok(())
 }
 
-/// Reads the acknowledgements of each second: `healthy/s: 1 2 3 | sick/s: 1 2 3`. The last second
-/// may be incomplete.
+/// Reads the acknowledgements of each second: `healthy/s: 1 2 3 | sick/s: 1 2 3`.
 fn loop_figures(
     FaultRun { topic, ended }: FaultRun,
     healthy_rate: f64,
@@ -326,14 +362,22 @@ fn loop_figures(
     let verdict =
         topic.read_new()?.judge_counted(u64::MAX, healthy.iter().chain(&sick).sum::<f64>() as u64);
     ensure!(verdict.lost == 0, "read back: {verdict:?}");
-    let (before, healthy) =
-        healthy.split_at_checked(FAULT_AFTER.as_secs() as usize).context("too few seconds")?;
-    ensure!(before.iter().any(|count| *count > 0.0), "no acknowledgement before the fault");
+
     let percents: Vec<f64> =
-        healthy.iter().rev().skip(1).map(|count| 100.0 * count / healthy_rate).collect();
+        after_fault(&healthy, &sick)?.iter().map(|count| 100.0 * count / healthy_rate).collect();
     let mean = percents.iter().sum::<f64>() / percents.len() as f64;
     // Records that were in flight at the fault can make it a little more than 100.
     Ok(TWO_LOOPS.figures([mean.round().min(100.0), quantile(&percents, 0.0), moved_s]))
+}
+
+/// Returns the counts of the healthy loop in the watched seconds.
+///
+/// Each program counts from its own start, so the fault is found in its own counts: the host has
+/// died in the last second before those in which the sick loop gets no acknowledgement.
+fn after_fault<'a>(healthy: &'a [f64], sick: &[f64]) -> Result<&'a [f64]> {
+    let is_fault = |seconds: &[f64]| seconds[0] > 0.0 && seconds[1..] == [0.0; 3];
+    let fault = sick.windows(4).position(is_fault).context("the sick loop has never stalled")?;
+    healthy.get(fault..fault + WATCHED_SECONDS).context("too few seconds after the fault")
 }
 
 fn first_ack(bench: &mut Bench) -> Result<()> {
@@ -376,6 +420,18 @@ fn first_ack(bench: &mut Bench) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn watched_seconds_begin_with_the_fault_however_late_the_program_has_started() -> Result<()> {
+        let healthy: Vec<f64> = (0..45).map(f64::from).collect();
+        for start in 0..20 {
+            let sick = [vec![0.0; start], vec![900.0; 6], vec![0.0; 9], vec![900.0; 10]].concat();
+            let watched = after_fault(&healthy, &sick)?;
+            assert_eq!(watched, &healthy[start + 5..][..WATCHED_SECONDS]);
+        }
+        assert!(after_fault(&healthy, &[900.0; 45]).is_err());
+        Ok(())
+    }
 
     #[test]
     fn round_with_a_recovery_before_the_election_is_repeated_for_all_clients() -> Result<()> {

@@ -37,9 +37,9 @@ impl Section {
 pub const SECTIONS: &[Section] = &[
     throughput::PRODUCTION,
     throughput::THREE_BROKERS,
-    dead_host::ONE_LOOP,
     dead_host::TWO_LOOPS,
     dead_host::FIRST_ACK,
+    dead_host::ONE_LOOP,
     throughput::PRODUCE,
     throughput::CONSUME,
     batches::BATCHES,
