@@ -33,7 +33,8 @@ connect twice for each. We have not measured what such short timeouts cost when 
 
 The wait can include a second that no client can avoid. The new leader acknowledges a record only when the surviving follower has copied it.
 If that follower asks before the new leader has learned of its election, it gets an error, and pauses for `replica.fetch.backoff.ms`, which is
-1 s by default. This happens only in some elections, and five rounds can miss it.
+1 s by default. This happens only in some elections, and five rounds can miss it. Also, the brokers and eleven producers keep two cores busy
+during the election, so a difference of a few tenths of a second says little.
 
 For the targets, Milena's consumers, transactions and admin clients repeat their call every 100 ms during the same failures. The dead host is
 also their coordinator. The consumers read from a live producer, so their wait includes its failover.",
