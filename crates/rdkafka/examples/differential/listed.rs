@@ -55,6 +55,17 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         },
     },
     ListedDifference {
+        name: "also if the group's leader does not subscribe to that topic",
+        changes_state: true,
+        explains: |mismatch| {
+            let is_stuck = |step: &ObservedStep| step.value("stuck") == "a stable group";
+            mismatch.line().ends_with(" grow")
+                && mismatch.is_call("callbacks")
+                && mismatch.their_steps.last().is_some_and(is_stuck)
+                && mismatch.has_member_without("t")
+        },
+    },
+    ListedDifference {
         name: "`commit_callback` runs for each commit",
         changes_state: false,
         explains: |mismatch| mismatch.is_call("commit_callback") && mismatch.theirs.is_empty(),
@@ -201,6 +212,14 @@ impl Mismatch<'_> {
             .map(|step| &step.line)
             .filter(|line| line.contains("subscribe"));
         lines.next().is_some_and(|last| lines.find(|line| line[..1] == last[..1]) == Some(last))
+    }
+
+    /// Whether the last subscription of a member lacks this topic.
+    fn has_member_without(&self, topic: &str) -> bool {
+        ["a subscribe ", "b subscribe "].into_iter().any(|call| {
+            let last = self.our_steps.iter().rev().find_map(|step| step.line.strip_prefix(call));
+            last.is_some_and(|topics| topics.split(' ').all(|other| other != topic))
+        })
     }
 
     fn is_call(&self, name: &str) -> bool {

@@ -263,7 +263,7 @@ impl<C: ConsumerContext> Hooks<C> {
         self.host.observe(format!("{} {subject}", self.name), value);
     }
 
-    fn defers(&self, change: &str) -> bool {
+    pub(super) fn defers(&self, change: &str) -> bool {
         self.lines.contains(&format!("on {change} defer"))
     }
 
@@ -303,6 +303,12 @@ impl<C: ConsumerContext> Hooks<C> {
         self.after_change(consumer, &change);
     }
 
+    /// Must run when an assignment arrives, and not when it is applied. While an assignment is
+    /// deferred, the group can reach its next generation, whose callback is still to come.
+    fn note_generation(&self) {
+        self.state.lock().generation = self.host.group().generations.get(&self.name).copied();
+    }
+
     fn before_change(&self, consumer: &BaseConsumer<C>, change: &Rebalance<'_>) {
         let (is_assignment, list) = parts_of(change);
         self.state.lock().unreported_rebalances.push(RebalanceCall {
@@ -311,9 +317,6 @@ impl<C: ConsumerContext> Hooks<C> {
             partitions: partition_names(list),
             results: Vec::new(),
         });
-        if is_assignment {
-            self.state.lock().generation = self.host.group().generations.get(&self.name).copied();
-        }
         self.run_hook(consumer, if is_assignment { "pre-assign" } else { "pre-revoke" }, list);
     }
 
@@ -400,6 +403,9 @@ impl ClientContext for DefaultRebalance {}
 
 impl ConsumerContext for DefaultRebalance {
     fn pre_rebalance(&self, consumer: &BaseConsumer<Self>, change: &Rebalance<'_>) {
+        if matches!(change, Rebalance::Assign(_)) {
+            self.0.note_generation();
+        }
         self.0.before_change(consumer, change);
     }
 
@@ -438,6 +444,9 @@ impl ConsumerContext for OwnRebalance {
         let hooks = &self.0;
         if !hooks.state.lock().deferred_rebalances.is_empty() {
             hooks.observe("rebalance", "has not waited for the previous one");
+        }
+        if is_assignment {
+            hooks.note_generation();
         }
         if hooks.defers(if is_assignment { "assign" } else { "revoke" }) && !hooks.is_closing() {
             let deferred = DeferredRebalance {

@@ -224,8 +224,9 @@ impl<C: HookContext> ScriptMember<C> {
             self.apply_subscription();
         }
         // After the program has given up its partitions, the client itself must keep their records
-        // back.
-        if !self.state().expects_revocation {
+        // back. librdkafka does not during a long revocation, if it was still looking up a start.
+        let needs_hold = self.hooks().host.needs_workarounds && self.hooks().defers("revoke");
+        if needs_hold || !self.state().expects_revocation {
             self.hold_all_except(None);
         }
         self.poll_once(None, &[], ends);
