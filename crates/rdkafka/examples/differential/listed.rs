@@ -130,7 +130,8 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
             let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
             let has_gone_back =
                 mismatch.follows_rewind(partition) || mismatch.follows_named_start(partition);
-            mismatch.theirs.is_empty() && ours < theirs && has_gone_back
+            let is_named = ours.is_some_and(|offset| mismatch.follows_store(partition, offset));
+            ours < theirs && (mismatch.theirs.is_empty() && has_gone_back || is_named)
         },
     },
     ListedDifference {
@@ -252,6 +253,12 @@ impl Mismatch<'_> {
         self.follows(&format!("seek {partition}"))
             || self.follows("seek *")
             || self.follows(&format!("{partition} OFFSET_OUT_OF_RANGE"))
+    }
+
+    /// Whether the program has stored the record before this offset with `store_offset`.
+    fn follows_store(&self, partition: &str, offset: i64) -> bool {
+        let call = format!(" store {partition} {}", offset - 1);
+        self.our_steps.iter().any(|step| step.line.ends_with(&call))
     }
 
     fn follows_named_start(&self, partition: &str) -> bool {

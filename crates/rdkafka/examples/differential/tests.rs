@@ -67,6 +67,20 @@ fn listed_differences_do_not_hide_other_ones() {
 }
 
 #[test]
+fn lower_commit_is_accepted_only_at_the_offset_that_the_program_has_stored() {
+    let transcript = |offset: i64| {
+        Transcript::parse(&format!("a store u0 6\na commit async\n group offset u0: {offset}"))
+            .unwrap()
+    };
+    for (theirs, ours, is_accepted) in
+        [(11, 7, true), (11, 6, false), (11, 8, false), (5, 7, false)]
+    {
+        let comparison = compare(&transcript(theirs), &transcript(ours));
+        assert_eq!(comparison.unlisted.is_none(), is_accepted, "{theirs} and {ours}");
+    }
+}
+
+#[test]
 fn foreign_partition_does_not_excuse_the_rest_of_its_list() {
     let transcript = |result: &str, committed: &[&str]| {
         let offsets: String =
