@@ -119,6 +119,7 @@ test('ui_45_form_has_a_schema_that_is_newer_than_the_page', async () => {
 
   await request({ address: ui.registry }, '/subjects/late-value/versions', { json: { schema: '"int"' } });
   await button(page, 'Produce').click();
+  await eventually(async () => assert.equal(await field(page, 'Value').inputValue(), '0', 'the example of the schema'));
   await field(page, 'Value').fill('1');
   await produceButton(page).click();
   await expectText(page.locator('aside'), /Acknowledged/);

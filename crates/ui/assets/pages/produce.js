@@ -1,6 +1,6 @@
 // The form that produces one record. Fields that the user does not touch keep their bytes.
 
-import { html, useEffect, useState } from '../vendor/preact.js';
+import { html, useEffect, useLayoutEffect, useState } from '../vendor/preact.js';
 import { about, api, get, post, useAction, useApi } from '../lib/api.js';
 import { milena, quote, readerOptions, size, wait } from '../lib/format.js';
 import { view } from '../lib/router.js';
@@ -101,8 +101,8 @@ function WriterChoice({ topic, part, draft, first, subjects, change }) {
   const { run, error, result } = useAction();
   const fill = (isForced) => run(async () => ({ ...(await get(api(['schemas', 'example'], { id: schema?.id, message: schema?.message }))), isForced }));
   useEffect(() => void (schema && draft[part] === '' && fill(false)), [schema?.id]);
-  // The user may have typed while the example was loading.
-  useEffect(() => void (result && (result.isForced || draft[part] === '') && change({ [part]: laidOut(result.json, part) })), [result]);
+  // The user may have typed while the example was loading. An ordinary effect would run a frame later, and overwrite what was typed in that frame.
+  useLayoutEffect(() => void (result && (result.isForced || draft[part] === '') && change({ [part]: laidOut(result.json, part) })), [result]);
   const choose = (event) => {
     const { id, format } = choices.find(({ id }) => id === Number(event.target.value)) ?? {};
     change({ [name]: id && { id, format, message: id === own?.id ? own.message : undefined }, [`${part}_encoding`]: id ? undefined : first[`${part}_encoding`] });
