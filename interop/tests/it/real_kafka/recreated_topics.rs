@@ -5,14 +5,14 @@ use anyhow::{Context as _, Result, ensure};
 use milena::admin::{NewPartitions, NewTopic};
 use milena::consumer::StartAt;
 use milena::{
-    Admin, Consumer, ConsumerRecords, ErrorKind, GroupConsumer, Producer, Record, TopicPartition,
-    TransactionalProducer,
+    Admin, Consumer, ConsumerRecords, ErrorCode, ErrorKind, GroupConsumer, Producer, Record,
+    TopicPartition, TransactionalProducer,
 };
 use milena_protocol::messages::MetadataResponseTopic;
 use tokio::time::timeout;
 
 use super::cluster::cluster;
-use crate::support::{LIMIT, create_topic, wait_for_metadata};
+use crate::support::{LIMIT, create_topic, ticks, wait_for_metadata};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_follow_a_recreated_topic() -> Result<()> {
@@ -41,7 +41,21 @@ async fn recreate(bootstrap: &str, topic: &str, partitions: i32) -> Result<()> {
     Admin::new(bootstrap)?.delete_topics([topic]).await?.one()?;
     let is_deleted = |other: &MetadataResponseTopic| other.name.as_deref() != Some(topic);
     wait_for_metadata(bootstrap, |topics| topics.iter().all(is_deleted)).await?;
-    create(bootstrap, topic, partitions).await
+
+    // With ZooKeeper, the name stays taken for a moment after the topic has left the metadata.
+    let is_taken = |error: &anyhow::Error| {
+        error.downcast_ref().and_then(milena::Error::code) == Some(ErrorCode::TOPIC_ALREADY_EXISTS)
+    };
+    let mut ticks = ticks();
+    let created = async {
+        loop {
+            match create(bootstrap, topic, partitions).await {
+                Err(error) if is_taken(&error) => ticks.tick().await,
+                result => return result,
+            };
+        }
+    };
+    timeout(LIMIT, created).await.with_context(|| format!("{topic} still exists"))?
 }
 
 /// A producer that does not bring a deleted topic back.
