@@ -25,7 +25,8 @@ pub const ONE_LOOP: Section = Section {
 [we advise](broker-dies.md#what-you-do), and the brokers have Kafka's default timeouts. All producers run at the same time, so they go through
 the same election. When each has been writing for at least 5 s, the host that leads two partitions of each topic dies: its packets vanish, and
 its process is frozen. We measure the longest wait of a record for these two partitions, and subtract the time that Kafka needs to move the
-leaders, which a separate client observes. A run fails if a record is lost or duplicated.
+leaders, which a separate client observes. A run fails if a record is lost or duplicated. If a client seems to recover before the leaders
+have moved, the round is repeated for all. To leave CPU time for the clients, the brokers run without the JVM's optimising compiler.
 
 There are five rounds, after one that warms up the brokers' JVMs. All clients use their default timeouts, except that `tuned` peers allow 2 s
 for requests and connections. franz-go gets only 0.2 s for a connection, because it works through its queued requests one by one, and tries to
