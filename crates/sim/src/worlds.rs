@@ -44,6 +44,9 @@ pub enum WorldKind {
     /// A script changes the topics and ACLs of a healthy cluster, and compares the answers of
     /// public calls with a model.
     ChangedCluster,
+    /// A static member's JoinGroup is lost while its heartbeats arrive. So its group rebalances
+    /// without it, and still knows it afterwards.
+    MissedRebalance,
 }
 
 /// A world with few choices, so that nothing hides the situation that it aims at.
@@ -207,6 +210,22 @@ const SMALL_WORLDS: &[SmallWorld] = &[
         percent: 3,
         fixed_choices: &[],
         drawn_prefixes: &[&["kafka-3.9", "disk-delay"]],
+    },
+    SmallWorld {
+        kind: WorldKind::MissedRebalance,
+        percent: 2,
+        // The members start at different times, and so cause the rebalances. With few partitions,
+        // the assignor would seldom have a reason to take one from the absent member.
+        fixed_choices: &[
+            "faults",
+            "workload=group",
+            "stateful-members",
+            "members=3",
+            "wire/lost-joins",
+            "side-topic",
+            "side-topic-partitions=7",
+        ],
+        drawn_prefixes: &[CLUSTER, GROUP],
     },
 ];
 
