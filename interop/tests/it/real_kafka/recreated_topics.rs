@@ -38,6 +38,11 @@ async fn create(bootstrap: &str, topic: &str, partitions: i32) -> Result<()> {
 }
 
 async fn recreate(bootstrap: &str, topic: &str, partitions: i32) -> Result<()> {
+    replace(bootstrap, topic, NewTopic::new(topic).partitions(partitions)).await
+}
+
+/// Deletes `topic`, and creates `successor`, which has the same name.
+async fn replace(bootstrap: &str, topic: &str, successor: NewTopic) -> Result<()> {
     Admin::new(bootstrap)?.delete_topics([topic]).await?.one()?;
     let is_deleted = |other: &MetadataResponseTopic| other.name.as_deref() != Some(topic);
     wait_for_metadata(bootstrap, |topics| topics.iter().all(is_deleted)).await?;
@@ -49,7 +54,7 @@ async fn recreate(bootstrap: &str, topic: &str, partitions: i32) -> Result<()> {
     let mut ticks = ticks();
     let created = async {
         loop {
-            match create(bootstrap, topic, partitions).await {
+            match create_topic(bootstrap, successor.clone()).await {
                 Err(error) if is_taken(&error) => ticks.tick().await,
                 result => return result,
             };
@@ -227,9 +232,7 @@ async fn lookup_meets_a_lower_epoch(bootstrap: &str) -> Result<()> {
     consumer.metadata().refresh().await?;
 
     // The new topic has the same leader, so only its epoch shows the change.
-    admin.delete_topics([topic]).await?.one()?;
-    wait_for_metadata(bootstrap, |topics| !topics.iter().any(has_moved)).await?;
-    create_topic(bootstrap, on_broker(2)).await?;
+    replace(bootstrap, topic, on_broker(2)).await?;
     write(bootstrap, topic, 2).await?;
     ensure!(end().await?[&partition] == 2);
     Ok(())
