@@ -1,8 +1,8 @@
 //! [`WorldKind`]: the kinds of runs, and the share of the seeds that each one gets.
 //!
-//! Most seeds draw a random world, in which no fault destroys data. Kafka keeps its guarantees
-//! there, so all checks apply. But some situations hardly ever arise by chance, so a fixed share of
-//! the seeds goes to small worlds that aim at one of them each.
+//! Half of the seeds draw a random world, in which no fault destroys data. Kafka keeps its
+//! guarantees there, so all checks apply. But some situations hardly ever arise by chance, so the
+//! other half goes to small worlds that aim at one of them each.
 
 use crate::rng::SimRng;
 
