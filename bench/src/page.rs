@@ -35,7 +35,8 @@ const TARGETS: &str = "
 ## Targets
 
 Cases in kB/s run on a link with that bandwidth. The leader changes and the healthy partitions are measured while [a host dies](#a-host-dies).
-Only the healthy partitions are measured with two replicas, because with three, every partition has a replica on the dead host.
+Only the healthy partitions are measured with two replicas, because with three, every partition has a replica on the dead host. Their rate is
+the mean of the 20 s after the fault, so it hides a short dip that the client makes up for.
 ";
 
 const LOSSES: &str = "
@@ -49,7 +50,8 @@ const OTHER_CASES: &str = "
 ## Other cases
 
 Each row compares Milena with the best peer. A case such as \"1000 records/s\" measures the latency at that rate. In \"two loops\", one producer
-writes to healthy partitions and to those of a dead host.
+writes to healthy partitions and to those of a dead host. With a dead bootstrap host, the order is fixed and Milena is first, and a slow
+peer can still be running when the next one starts.
 ";
 
 /// README.md and docs/broker-dies.md show this plot too.

@@ -30,7 +30,8 @@ have moved, the round is repeated for all. To leave CPU time for the clients, th
 
 There are five rounds, after one that warms up the brokers' JVMs. All clients use their default timeouts, except that `tuned` peers allow 2 s
 for requests and connections. franz-go gets only 0.2 s for a connection, because it works through its queued requests one by one, and tries to
-connect twice for each. We have not measured what such short timeouts cost when a broker is merely slow.
+connect twice for each. It may also refresh its metadata every 250 ms. We have not measured what such settings cost when a broker is merely
+slow.
 
 The wait can include a second that no client can avoid. The new leader acknowledges a record only when the surviving follower has copied it.
 If that follower asks before the new leader has learned of its election, it gets an error, and pauses for `replica.fetch.backoff.ms`, which is
