@@ -215,6 +215,22 @@ def render(node, defined, namespace):
     )
 
 
+def defined_names(schema, namespace=None):
+    """Yields the full name of each definition in a rendered schema."""
+    if isinstance(schema, list):
+        for branch in schema:
+            yield from defined_names(branch, namespace)
+    elif isinstance(schema, dict):
+        if schema["type"] in NAMED:
+            name = schema["name"] if "." in schema["name"] else f"{namespace}.{schema['name']}"
+            namespace = name.rpartition(".")[0]
+            yield name
+        field_types = [field["type"] for field in schema.get("fields", [])]
+        yield from defined_names(
+            [*field_types, schema.get("items"), schema.get("values")], namespace
+        )
+
+
 def render_field(field, defined, namespace):
     schema = {"name": field["name"], "type": render(field["children"][0], defined, namespace)}
     if field["aliases"]:

@@ -187,6 +187,7 @@ def known_difference(run, schema, text):
         "`uniqueItems` to objects": without(
             "uniqueItems", lambda _: has_equal_members(json.loads(text))
         ),
+        "the type `object` beside an `enum`": {"object_hook": list_type_beside_enum},
     }
     for words, hooks in causes.items():
         schema, text = (json.dumps(json.loads(part, **hooks)) for part in (schema, text))
@@ -195,6 +196,13 @@ def known_difference(run, schema, text):
         ):
             return words
     return None
+
+
+def list_type_beside_enum(members):
+    """A list with one type means the same as that type, and Java's validator never ignores it."""
+    if members.get("type") == "object" and "enum" in members:
+        return members | {"type": ["object"]}
+    return members
 
 
 def has_equal_members(value):

@@ -208,6 +208,15 @@ def java_verdicts(pairs):
     ).stdout.split()
 
 
+def is_refused_redefinition(schema, response):
+    """Whether the registry has refused a schema for a name that it really defines twice. Java
+    accepts two equal definitions, and crates/schemas/reference.md lists that difference.
+    """
+    refusal = re.search("the type `(.+)` is defined twice", response.get("message", ""))
+    names = list(avro_pairs.defined_names(json.loads(schema)))
+    return refusal is not None and names.count(refusal[1]) > 1
+
+
 def compare_avro_pairs(args, _):
     generator = random.Random(args.seed)
     cases = []
@@ -224,7 +233,7 @@ def compare_avro_pairs(args, _):
             if verdict != "invalid"
         ]
 
-    counts = dict.fromkeys(["compatible", "incompatible", "different"], 0)
+    counts = dict.fromkeys(["compatible", "incompatible", "defined twice", "different"], 0)
     subjects = {}
     with registry(None) as (_, url):
         connection = http.client.HTTPConnection(url.removeprefix("http://"))
@@ -246,7 +255,9 @@ def compare_avro_pairs(args, _):
                 f"/compatibility/subjects/{subjects[old, level]}/versions/1?verbose=true",
                 schema=new,
             )
-            if response.get("is_compatible") != (expected == "compatible"):
+            if is_refused_redefinition(new, response):
+                expected = "defined twice"
+            elif response.get("is_compatible") != (expected == "compatible"):
                 print(
                     f"{level} is {expected} in Java, and here {response}\n"
                     f"  old: {old}\n  new: {new}"
