@@ -1,6 +1,6 @@
 # Runs each long check that fits into a job, with new seeds. The benchmarks are missing, because
-# they need a quiet machine. `cargo xtask qualify --list` describes the steps, and CONTRIBUTING.md
-# says whether this workflow has run.
+# they need a quiet machine. `cargo xtask qualify --list` describes the steps, and
+# docs/dev/release.md says whether this workflow has run.
 name: nightly
 
 on:

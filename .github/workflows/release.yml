@@ -1,6 +1,6 @@
 # Builds and tests the command, its packages and its image. For a tag, it then publishes them, and
-# for a branch it publishes nothing. "A release" in CONTRIBUTING.md describes the environment
-# `release`, its secrets and the variable REGISTRIES, and says which steps have never run.
+# for a branch it publishes nothing. docs/dev/release.md describes the environment `release`,
+# its secrets and the variable REGISTRIES, and says which steps have never run.
 #
 # The tests download code that no lock file pins, such as Jest, Spring and Quarkus. So a job stores
 # what we publish before it runs them, and builds it without the caches that they can write.

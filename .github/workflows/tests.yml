@@ -1,5 +1,5 @@
-# Runs both tiers of tests on Linux, and the first tier on macOS and Windows. CONTRIBUTING.md says
-# whether it has run.
+# Runs both tiers of tests on Linux, and the first tier on macOS and Windows. docs/dev/release.md
+# says whether it has run.
 name: tests
 
 on:
