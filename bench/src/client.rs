@@ -45,7 +45,7 @@ impl Client {
         [Self::Milena, Self::FranzGo, Self::Java, Self::Librdkafka, Self::Confluent, Self::Krafka];
     pub const WITHOUT_KRAFKA: [Self; 5] =
         [Self::Milena, Self::FranzGo, Self::Java, Self::Librdkafka, Self::Confluent];
-    /// The targets compare these two.
+    /// Milena and the peer that is the fastest in most cases.
     pub const FASTEST: [Self; 2] = [Self::Milena, Self::FranzGo];
 
     pub fn name(self) -> &'static str {

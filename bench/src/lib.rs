@@ -15,7 +15,6 @@ mod runtime;
 mod saved;
 mod sections;
 mod summary;
-mod targets;
 mod wire;
 mod workload;
 

@@ -7,11 +7,11 @@ use anyhow::Result;
 
 use crate::client::Client;
 use crate::comparison::{self, CPU, Cell, MEMORY};
-use crate::results::{Results, distinct, median, number, range};
+use crate::results::{Results, distinct, median, number, quantile, range};
 use crate::saved::Saved;
-use crate::sections::{Section, dead_host, embedded, service};
+use crate::sections::{Section, dead_coordinator, dead_host, embedded, service};
 use crate::workload::ROUNDS;
-use crate::{failover_plot, plot, summary, targets};
+use crate::{failover_plot, plot, summary};
 
 const OVERVIEW: &str = "# Benchmarks
 
@@ -31,14 +31,6 @@ at least three rounds, except for peers that are far behind. `bench/README.md` i
 to print all figures with their ranges.
 ";
 
-const TARGETS: &str = "
-## Targets
-
-Cases in kB/s run on a link with that bandwidth. The leader changes and the healthy partitions are measured while [a host dies](#a-host-dies).
-Only the healthy partitions are measured with two replicas, because with three, every partition has a replica on the dead host. Their rate is
-the mean of the 20 s after the fault, so it hides a short dip that the client makes up for.
-";
-
 const LOSSES: &str = "
 ## Where a peer is ahead
 
@@ -49,16 +41,20 @@ median is better than Milena's. **Bold** marks a peer that was ahead in every ro
 const OTHER_CASES: &str = "
 ## Other cases
 
-Each row compares Milena with the best peer. A case such as \"1000 records/s\" measures the latency at that rate. In \"two loops\", one producer
-writes to healthy partitions and to those of a dead host. With a dead bootstrap host, the order is fixed and Milena is first, and a slow
-peer can still be running when the next one starts.
+Each row compares Milena with the best peer. A case such as \"1000 records/s\" measures the latency at that rate. With a dead bootstrap host,
+the order is fixed and Milena is first, and a slow peer can still be running when the next one starts.
+
+In \"two loops\", one producer writes to healthy partitions and to those of [a host that dies](#a-host-dies). Its topic has two replicas,
+because with three, every partition has a replica on the dead host. The rate is the mean of the 20 s after the fault, so it hides a short dip
+that the client makes up for.
 ";
 
 /// README.md and docs/broker-dies.md show this plot too.
 const FAILOVER_PLOT: &str = "results/dead-host.svg";
 
 /// The sections that have a heading of their own in the book, in its order.
-const IN_BOOK: [&str; 5] = ["produce", "consume", "links", "dead-host", "broker-start"];
+const IN_BOOK: &[&str] =
+    &["produce", "consume", "batches", "links", "narrow-links", "dead-host", "broker-start"];
 /// The figures that the book shows for each client, besides the first one of the section.
 const BOOK_COLUMNS: [&str; 2] = [CPU, MEMORY];
 
@@ -68,7 +64,7 @@ type Row = (&'static str, String);
 
 /// Writes the pages of the book.
 pub fn write(docs: &Path) -> Result<()> {
-    let saved = Saved::load(docs, &IN_BOOK)?;
+    let saved = Saved::load(docs, IN_BOOK)?;
     write_overview(docs, &saved)?;
     let mut page = SETUP.to_owned() + &origins(&saved);
     for (section, results) in
@@ -82,8 +78,6 @@ pub fn write(docs: &Path) -> Result<()> {
         )?;
     }
     page += &service_section(&saved);
-    page += TARGETS;
-    page += &table(&saved, "figure | target | reached", &target_rows(&saved));
     page += LOSSES;
     page += &table(&saved, "case | figure | Milena | best peer", &loss_rows(&saved));
     let mut other_rows = Vec::new();
@@ -152,13 +146,6 @@ fn table(saved: &Saved, headings: &str, rows: &[Row]) -> String {
     table
 }
 
-/// The missed targets come first.
-fn target_rows(saved: &Saved) -> Vec<Row> {
-    let mut targets = targets::all(saved);
-    targets.sort_by_key(targets::Target::is_met);
-    targets.iter().map(|target| (target.section, target.cells())).collect()
-}
-
 fn loss_rows(saved: &Saved) -> Vec<Row> {
     let mut rows = Vec::new();
     for (section, results) in &saved.sections {
@@ -208,24 +195,32 @@ fn comparison_row(section: &Section, cell: &Cell<'_>) -> Row {
 
 /// Returns the table of a section that has a heading of its own.
 fn section_table(saved: &Saved, section: &Section, results: &Results) -> String {
-    let lines: Vec<(&str, &str, &str)> = match section.name {
-        "links" => {
-            return table(
-                saved,
-                "case | figure | Milena | best peer",
-                &best_peer_rows(section, results),
-            );
-        }
-        "dead-host" => return dead_host_table(saved, results),
+    let best_peers =
+        || table(saved, "case | figure | Milena | best peer", &best_peer_rows(section, results));
+    let mut lines = Vec::new();
+    match section.name {
+        "links" => return best_peers(),
+        "narrow-links" => return best_peers() + &failures_table(saved, section, results),
+        "dead-host" => return dead_host_tables(saved, results),
         "broker-start" => {
-            let client = |case| if case == embedded::KAFKA_START { "kafka" } else { "milena" };
-            results.cases().into_iter().map(|case| (case, case, client(case))).collect()
+            for case in results.cases() {
+                let client = if case == embedded::KAFKA_START { "kafka" } else { "milena" };
+                lines.push((case.to_owned(), case, client));
+            }
+        }
+        "batches" => {
+            for case in results.cases() {
+                let clients = results.clients(case).into_iter();
+                lines.extend(clients.map(|client| (format!("{case}: {client}"), case, client)));
+            }
         }
         _ => {
             let case = results.cases().first().copied().unwrap_or_default();
-            results.clients(case).into_iter().map(|client| (client, case, client)).collect()
+            let clients = results.clients(case).into_iter();
+            lines.extend(clients.map(|client| (client.to_owned(), case, client)));
         }
-    };
+    }
+
     let others = section.columns.iter().filter(|column| BOOK_COLUMNS.contains(&column.0));
     let columns: Vec<_> = section.columns.iter().take(1).chain(others).collect();
     let mut rows = Vec::new();
@@ -240,16 +235,35 @@ fn section_table(saved: &Saved, section: &Section, results: &Results) -> String 
     table(saved, &format!("program | {}", headings.join(" | ")), &rows)
 }
 
-/// Returns the waits of the producers. The other cases with a dead host have no peers, and are among
-/// the targets.
-fn dead_host_table(saved: &Saved, results: &Results) -> String {
+/// Returns Milena's failures on narrow and broken links. A median would hide those of one round.
+fn failures_table(saved: &Saved, section: &Section, results: &Results) -> String {
     let mut rows = Vec::new();
-    for client in results.clients(dead_host::PRODUCER) {
-        let waits = results.values(dead_host::PRODUCER, client, "late_s");
-        let cells = format!("{client} | {} | {}", number(median(&waits)), range(&waits));
-        rows.push((dead_host::ONE_LOOP.name, cells));
+    for case in results.cases() {
+        let worst = |key| number(quantile(&results.values(case, "milena", key), 1.0));
+        let cells = format!("{case} | {} | {}", worst("failed"), worst("unfinished"));
+        rows.push((section.name, cells));
     }
-    table(saved, "program | wait beyond the leader change, s | range", &rows)
+    table(saved, "Milena's worst round | records not delivered | stopped or crashed", &rows)
+}
+
+/// Returns the waits of all producers, and then those of Milena's other clients, which have no
+/// peers.
+fn dead_host_tables(saved: &Saved, results: &Results) -> String {
+    let row = |label: &str, case: &str, client: &str| {
+        let waits = results.values(case, client, "late_s");
+        let cells = format!("{label} | {} | {}", number(median(&waits)), range(&waits));
+        (dead_host::ONE_LOOP.name, cells)
+    };
+    let producers = results.clients(dead_host::PRODUCER).into_iter();
+    let producers: Vec<_> = producers.map(|name| row(name, dead_host::PRODUCER, name)).collect();
+    let others = dead_coordinator::CASES.map(|case| row(case, case, "milena"));
+
+    table(saved, "program | wait beyond the leader change, s | range", &producers)
+        + &table(
+            saved,
+            "Milena's other clients | wait beyond the leader change, s | range",
+            &others,
+        )
 }
 
 #[cfg(test)]
@@ -285,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_is_in_the_opening_and_misses_its_target() -> Result<()> {
+    fn loss_is_in_the_opening_and_in_the_table() -> Result<()> {
         let page = pages(&[
             ("milena", 30.0, 0.1),
             ("franz-go", 10.0, 0.05),
@@ -297,9 +311,6 @@ mod tests {
             "in 1 of 2 figures, and clearly so in 1. The clear losses are in these areas: Produce.",
             "| produce, 100 B | CPU µs/record | 0.100 | **0.050 (franz-go, runs: 2)** |",
             "All figures are from commit abc, on 2 cores.",
-            "meets 0 of its",
-            "CPU, × franz-go | ≤ 0.5 | **2, missed** |\n",
-            "consume, in a group: CPU, × franz-go | ≤ 0.5 | not measured",
         ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
@@ -342,7 +353,6 @@ mod tests {
         for part in [
             "in 1 of 2 figures, but never clearly.",
             "| produce, 100 B | records/s | 20 | 21 (franz-go, runs: 2) |",
-            "CPU, × franz-go | ≤ 0.5 | 0.200 |",
         ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
@@ -356,8 +366,11 @@ mod tests {
             ("produce", results("produce, 100 B", ORIGIN, &runs)?),
             ("consume", results("consume, in a group", "2026-01-03, commit def, 2 cores", &runs)?),
         ])?;
-        for part in ["- abc, def on 2 cores", "| ≤ 0.5 | 0.200 | abc |", "| ≤ 0.5 | 0.200 | def |"]
-        {
+        for part in [
+            "- abc, def on 2 cores",
+            "| milena | 30 | 0.100 | - | abc |",
+            "| milena | 30 | 0.100 | - | def |",
+        ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
         Ok(())

@@ -7,7 +7,6 @@ use crate::plot::Panel;
 use crate::results::{distinct, median, number, range};
 use crate::saved::Saved;
 use crate::sections::{Section, dead_host, embedded, links, service};
-use crate::targets;
 
 const WAITING_TASK: [&str; 3] = ["service", service::ONE_TASK_WITHOUT_LINGER, "rec_per_s"];
 const MANY_TASKS: [&str; 3] = ["service", service::MANY_TASKS, CPU];
@@ -114,19 +113,9 @@ pub fn sentences(saved: &Saved) -> String {
             number(kafka_start_s)
         ),
         losses(saved),
-        met_targets(saved),
     ]
     .map(|sentence| format!("- {sentence}\n"))
     .concat()
-}
-
-fn met_targets(saved: &Saved) -> String {
-    let targets = targets::all(saved);
-    let met = targets.iter().filter(|target| target.is_met() == Some(true)).count();
-    format!(
-        "**Targets.** Milena meets {met} of its [{} targets](benchmark-results.md#targets).",
-        targets.len()
-    )
 }
 
 fn losses(saved: &Saved) -> String {

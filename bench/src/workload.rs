@@ -118,8 +118,8 @@ impl Contestant {
         clients.iter().map(|client| Self::new(*client, ROUNDS)).collect()
     }
 
-    /// Slow peers take most of the time, and no claim rests on them. The targets name franz-go, so
-    /// it has all rounds.
+    /// Slow peers take most of the time, and no claim rests on them. Most claims compare Milena
+    /// with franz-go, so it has all rounds.
     pub fn screened(contestants: Vec<Self>) -> Vec<Self> {
         contestants
             .into_iter()

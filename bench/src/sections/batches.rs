@@ -22,8 +22,8 @@ time is not included. The rows are counted afterwards.",
     ..CONSUME
 };
 
-pub const EMPTY_HANDLER: &str = "consume, empty batch handler";
-pub const INTO_POSTGRES: &str = "consume, into PostgreSQL";
+const EMPTY_HANDLER: &str = "consume, empty batch handler";
+const INTO_POSTGRES: &str = "consume, into PostgreSQL";
 
 fn run(bench: &mut Bench) -> Result<()> {
     let cluster = kafka(bench, 1)?;

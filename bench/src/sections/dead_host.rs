@@ -38,8 +38,8 @@ If that follower asks before the new leader has learned of its election, it gets
 1 s by default. This happens only in some elections, and five rounds can miss it. Also, the brokers and eleven producers keep two cores busy
 during the election, so a difference of a few tenths of a second says little.
 
-For the targets, Milena's consumers, transactions and admin clients repeat their call every 100 ms during the same failures. The dead host is
-also their coordinator. The consumers read from a live producer, so their wait includes its failover.",
+The second table shows Milena's consumers, transactions and admin clients, which repeat their call every 100 ms during the same failures. The
+dead host is also their coordinator. The consumers read from a live producer, so their wait includes its failover.",
     columns: &[
         ("late_s", "wait beyond the leader change, s"),
         ("worst_s", "longest wait, s"),

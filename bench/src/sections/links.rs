@@ -47,7 +47,7 @@ pub const NARROW: Section = Section {
 the link needs 60 s to carry. The *share of the link* is the fraction of the bandwidth that carries record values, measured from the first
 Fetch or Produce request. `tuned` consumers fetch 128 KiB, and `tuned` producers wait 110 s for a response.
 
-In the first case, a producer sends 8 MB at 2,000 records/s, and the link drops to 50 kB/s after the first 4 MB. In the last case, all
+In one case, a producer sends 8 MB at 2,000 records/s, and the link falls to 50 kB/s after the first 4 MB. In another case, all
 packets to the broker's address vanish, and 2 s later its host name gets a new address in `/etc/hosts`. The JVM and Go cache such lookups.",
     columns: &[
         ("link_share", "share of the link"), ("resumed_s", "continues after the new address, s"),
@@ -58,10 +58,10 @@ packets to the broker's address vanish, and 2 s later its host name gets a new a
 
 pub const ONE_PARTITION: &str = "50 ms, read one partition";
 const SIX_PARTITIONS: &str = "50 ms, read six partitions";
-pub const PRODUCE: &str = "50 ms, produce";
+const PRODUCE: &str = "50 ms, produce";
 const STARTS: [&str; 3] = ["first acknowledgement", "first record", "first record in a group"];
 const FALLING: &str = "the link falls to 50 kB/s";
-pub const NEW_ADDRESS: &str = "the broker's name gets a new address";
+const NEW_ADDRESS: &str = "the broker's name gets a new address";
 
 const LONG_ROUND_TRIP: Duration = Duration::from_millis(50);
 const SIZE: u64 = 1_000;

@@ -1,6 +1,6 @@
 //! The sections of the page, each with its measurement.
 
-pub mod batches;
+mod batches;
 pub mod dead_coordinator;
 pub mod dead_host;
 pub mod embedded;
@@ -10,7 +10,7 @@ pub mod service;
 mod throughput;
 
 use anyhow::Result;
-pub use throughput::{KEYS_AND_LZ4, QUICK};
+pub use throughput::QUICK;
 
 use crate::bench::Bench;
 use crate::results::{Column, Figures};

@@ -38,13 +38,13 @@ The consumers read in a group what Milena writes at the same time with zstd. The
 };
 
 pub const ONE_TASK_WITHOUT_LINGER: &str = "1 task, without linger";
-pub const ONE_TASK: &str = "1 task";
-pub const MANY_TASKS_WITHOUT_LINGER: &str = "256 tasks, without linger";
+const ONE_TASK: &str = "1 task";
+const MANY_TASKS_WITHOUT_LINGER: &str = "256 tasks, without linger";
 pub const MANY_TASKS: &str = "256 tasks";
-pub const LOW_RATE: &str = "1,000 records/s, zstd";
-pub const LONG_LINK: &str = "1,000 records/s, 200 ms away";
-pub const MANY_PARTITIONS: &str = "20,000 records/s, 2,000 partitions";
-pub const FOLLOWER: &str = "a consumer follows 1,000 records/s";
+const LOW_RATE: &str = "1,000 records/s, zstd";
+const LONG_LINK: &str = "1,000 records/s, 200 ms away";
+const MANY_PARTITIONS: &str = "20,000 records/s, 2,000 partitions";
+const FOLLOWER: &str = "a consumer follows 1,000 records/s";
 
 pub const CLIENTS: [Client; 3] = [Client::Milena, Client::FranzGo, Client::Librdkafka];
 const PARTITIONS: i32 = 48;
@@ -67,7 +67,7 @@ impl Setup {
     }
 }
 
-/// The targets compare Milena with franz-go, so these two get more rounds.
+/// Most claims compare Milena with franz-go, so these two get more rounds.
 fn contestants() -> Vec<Contestant> {
     let rounds = |client| if Client::FASTEST.contains(&client) { 5 } else { ROUNDS };
     CLIENTS.map(|client| Contestant::new(client, rounds(client))).into()

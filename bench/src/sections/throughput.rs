@@ -109,7 +109,7 @@ Java has its default batch size. Some peers are missing because our programs for
     ..PRODUCE
 };
 
-pub const KEYS_AND_LZ4: &str = "produce, three brokers, keys and lz4";
+const KEYS_AND_LZ4: &str = "produce, three brokers, keys and lz4";
 
 pub const THREE_BROKERS: Section = Section {
     name: "three-brokers",
