@@ -314,7 +314,7 @@ pub(super) const STEPS: &[Step] = &[
             "production,three-brokers,dead-host,two-loops,first-ack",
             "produce,consume,batches,floor",
             "links,round-trips,variations,latency,transactions,tls",
-            "partitions,narrow-links,broker-start",
+            "service,partitions,narrow-links,broker-start",
         ]),
     },
 ];
