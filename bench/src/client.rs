@@ -34,6 +34,9 @@ pub enum Task {
     /// Sends with two loops that share a producer.
     TwoLoops,
     Transact,
+    /// Sends at a fixed rate, however many records wait. Only Milena, franz-go and Java have this
+    /// program.
+    Stall,
     /// Copies a topic to PostgreSQL. Only Milena and librdkafka have this program.
     Sink,
     /// Sends records as a service does. Only Milena, franz-go and librdkafka have this program.
@@ -61,8 +64,9 @@ impl Client {
     }
 
     pub fn program(self, task: Task) -> Program {
-        let name =
-            |producer| [producer, "consume", "iso", "transact", "sink", "service"][task as usize];
+        let name = |producer| {
+            [producer, "consume", "iso", "transact", "stall", "sink", "service"][task as usize]
+        };
         match self {
             Self::Milena => Program::own(name("ml")),
             Self::DropIn => Program::own(&format!("drop-in-{}", name("produce"))),
@@ -73,7 +77,7 @@ impl Client {
             }
             Self::Krafka => Program::new(self.folder().join("target/release").join(name("kr"))),
             Self::Java => {
-                let class = ["Jv", "Jc", "Iso", "Transact"][task as usize];
+                let class = ["Jv", "Jc", "Iso", "Transact", "Stall"][task as usize];
                 let quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error";
                 Program::new("java").args(["-Xmx1g", quiet, "-cp", &class_path(), class])
             }
@@ -81,12 +85,12 @@ impl Client {
     }
 
     /// Builds the programs of these clients at the same time. Returns whether all builds have
-    /// succeeded.
-    pub fn build_all(clients: &[Self]) -> bool {
+    /// succeeded. With `own_program`, only that one of this workspace's programs is built.
+    pub fn build_all(clients: &[Self], own_program: Option<&str>) -> bool {
         let start = Instant::now();
         let build = |client: Self| {
             let built = client
-                .build()
+                .build(own_program)
                 .inspect_err(|error| eprintln!("cannot build {}: {error:#}", client.name()));
             eprintln!("the build of {} has ended after {:.0?}", client.name(), start.elapsed());
             built.is_ok()
@@ -98,11 +102,14 @@ impl Client {
         })
     }
 
-    fn build(self) -> Result<()> {
+    fn build(self, own_program: Option<&str>) -> Result<()> {
         let cargo = Program::new("cargo").args(["build", "--release", "--quiet"]);
         let run = |command: &mut Command| Running::start(command, BUILD_TIMEOUT)?.wait().map(drop);
         let builder = match self {
-            Self::Milena | Self::DropIn => return run(cargo.command().current_dir(WORKSPACE)),
+            Self::Milena | Self::DropIn => {
+                let cargo = cargo.args(own_program.map(|name| format!("--bin={name}")));
+                return run(cargo.command().current_dir(WORKSPACE));
+            }
             Self::Librdkafka | Self::Confluent | Self::Krafka => {
                 cargo.option("target-dir", "target")
             }
@@ -123,6 +130,7 @@ impl Client {
                     "Jc.java",
                     "Iso.java",
                     "Transact.java",
+                    "Stall.java",
                 ])
             }
         };

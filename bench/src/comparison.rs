@@ -7,8 +7,19 @@ pub const CPU: &str = "cpu_us_per_rec";
 pub const MEMORY: &str = "rss_mb";
 /// The figures that are compared.
 const MORE_IS_BETTER: [&str; 4] = ["rec_per_s", "mb_per_s", "link_share", "percent"];
-const LESS_IS_BETTER: [&str; 9] =
-    [CPU, MEMORY, "p50_ms", "p99_ms", "p999_ms", "late_s", "resumed_s", "round_trips", "ms"];
+const LESS_IS_BETTER: [&str; 11] = [
+    CPU,
+    MEMORY,
+    "p50_ms",
+    "p99_ms",
+    "p999_ms",
+    "late_s",
+    "resumed_s",
+    "catch_up_s",
+    "failed_records",
+    "round_trips",
+    "ms",
+];
 /// A peer is a contender unless the best peer is better by this factor in each figure.
 const CONTENDER_FACTOR: f64 = 1.5;
 

@@ -75,7 +75,8 @@ pub fn table(section: &Section, results: &Results) -> String {
     table
 }
 
-fn cell(values: &[f64], has_range: bool) -> String {
+/// Formats the median, and with `has_range` also the range if the values differ.
+pub fn cell(values: &[f64], has_range: bool) -> String {
     let [least, middle, greatest] = [0.0, 0.5, 1.0].map(|at| number(quantile(values, at)));
     if has_range && least != greatest {
         format!("{middle} ({least} to {greatest})")

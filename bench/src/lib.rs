@@ -27,7 +27,7 @@ use clap::builder::PossibleValuesParser;
 use crate::bench::Bench;
 use crate::client::Client;
 use crate::results::Results;
-use crate::sections::{QUICK, SECTIONS};
+use crate::sections::{QUICK, SECTIONS, stall};
 
 const WORKSPACE: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -79,7 +79,7 @@ pub fn all() -> Result<()> {
         return page::write(&docs);
     }
     let mut failed = Vec::new();
-    if !args.no_build && !Client::build_all(&Client::ALL) {
+    if !args.no_build && !build_for(&args.only) {
         failed.push("a build");
     }
     if args.build {
@@ -102,12 +102,22 @@ pub fn all() -> Result<()> {
     Ok(())
 }
 
+/// Builds the programs for the sections of `--only`. Returns whether all builds have succeeded.
+fn build_for(only: &[String]) -> bool {
+    // The stall needs none of the peers in Rust, whose builds take most of the time.
+    if only == [stall::STALL.name] {
+        Client::build_all(&stall::CLIENTS, Some("stall"))
+    } else {
+        Client::build_all(&Client::ALL, None)
+    }
+}
+
 /// The command `quick`.
 ///
 /// # Errors
 /// A build or a run has failed.
 pub fn quick() -> Result<()> {
-    ensure!(Client::build_all(&Client::FASTEST), "a build has failed");
+    ensure!(Client::build_all(&Client::FASTEST, None), "a build has failed");
     let results = Bench::new(false)?.measure(QUICK.name, QUICK.run, QUICK.columns);
     println!("{}\n\n{}", QUICK.text, details::table(&QUICK, &results));
     ensure!(results.errors.is_empty(), "a run has failed");

@@ -9,9 +9,9 @@ use crate::client::Client;
 use crate::comparison::{self, CPU, Cell, MEMORY};
 use crate::results::{Results, distinct, median, number, quantile, range};
 use crate::saved::Saved;
-use crate::sections::{Section, dead_coordinator, dead_host, embedded, service};
+use crate::sections::{Section, dead_coordinator, dead_host, embedded, service, stall};
 use crate::workload::ROUNDS;
-use crate::{failover_plot, plot, summary};
+use crate::{details, failover_plot, plot, summary};
 
 const OVERVIEW: &str = "# Benchmarks
 
@@ -34,8 +34,9 @@ to print all figures with their ranges.
 const LOSSES: &str = "
 ## Where a peer is ahead
 
-We compare each client's rate, CPU time, peak memory, latency, round trips and time to recover. These are all such figures in which a peer's
-median is better than Milena's. **Bold** marks a peer that was ahead in every round, or by more than the average of both clients' ranges.
+We compare each client's rate, CPU time, peak memory, latency, round trips and time to recover, and the records that fail in a stall. These
+are all such figures in which a peer's median is better than Milena's. **Bold** marks a peer that was ahead in every round, or by more than
+the average of both clients' ranges.
 ";
 
 const OTHER_CASES: &str = "
@@ -53,8 +54,16 @@ that the client makes up for.
 const FAILOVER_PLOT: &str = "results/dead-host.svg";
 
 /// The sections that have a heading of their own in the book, in its order.
-const IN_BOOK: &[&str] =
-    &["produce", "consume", "batches", "links", "narrow-links", "dead-host", "broker-start"];
+const IN_BOOK: &[&str] = &[
+    "produce",
+    "consume",
+    "batches",
+    "links",
+    "narrow-links",
+    "dead-host",
+    "stall",
+    "broker-start",
+];
 /// The figures that the book shows for each client, besides the first one of the section.
 const BOOK_COLUMNS: [&str; 2] = [CPU, MEMORY];
 
@@ -202,6 +211,7 @@ fn section_table(saved: &Saved, section: &Section, results: &Results) -> String 
         "links" => return best_peers(),
         "narrow-links" => return best_peers() + &failures_table(saved, section, results),
         "dead-host" => return dead_host_tables(saved, results),
+        "stall" => return stall_table(saved, section, results),
         "broker-start" => {
             for case in results.cases() {
                 let client = if case == embedded::KAFKA_START { "kafka" } else { "milena" };
@@ -264,6 +274,18 @@ fn dead_host_tables(saved: &Saved, results: &Results) -> String {
             "Milena's other clients | wait beyond the leader change, s | range",
             &others,
         )
+}
+
+/// Returns each figure with its range, because a median would hide the failures of one round.
+fn stall_table(saved: &Saved, section: &Section, results: &Results) -> String {
+    let mut rows = Vec::new();
+    for client in stall::CLIENTS.map(Client::name) {
+        let cell = |key| details::cell(&results.values(stall::CASE, client, key), true);
+        let cells: Vec<_> = section.columns.iter().map(|(key, _)| cell(key)).collect();
+        rows.push((section.name, format!("{client} | {}", cells.join(" | "))));
+    }
+    let headings: Vec<_> = section.columns.iter().map(|column| column.1).collect();
+    table(saved, &format!("program | {}", headings.join(" | ")), &rows)
 }
 
 #[cfg(test)]
@@ -337,6 +359,26 @@ mod tests {
         for part in
             ["| produce, 100 B | peak MiB | 54 | **19 (franz-go", "in these areas: memory use."]
         {
+            assert!(page.contains(part), "{part}\n{page}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn peer_that_does_better_in_a_stall_is_listed_as_ahead() -> Result<()> {
+        let runs = [("milena", 0.0, 0.0), ("milena", 0.0, 0.0), ("java", 0.0, 0.0)];
+        let mut results = results(stall::CASE, ORIGIN, &runs)?;
+        let figures = [(0.0, 9.0), (80.0, 9.0), (0.0, 2.0)];
+        for (run, (failed, catch_up_s)) in results.runs.iter_mut().zip(figures) {
+            run.figures.set("failed_records", failed);
+            run.figures.set("catch_up_s", catch_up_s);
+        }
+        let page = pages_of(&[("stall", results)])?;
+        for part in [
+            "| milena | 40 (0 to 80) | 9 |",
+            "| a broker stalls | records failed | 40 | 0 (java",
+            "| a broker stalls | catches up after, s | 9 | **2 (java",
+        ] {
             assert!(page.contains(part), "{part}\n{page}");
         }
         Ok(())

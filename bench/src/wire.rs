@@ -114,7 +114,7 @@ impl Wire {
     }
 
     /// The high watermark of a partition that this broker leads.
-    fn end_offset(&mut self, topic: &str, partition: usize) -> Result<i64> {
+    pub fn end_offset(&mut self, topic: &str, partition: usize) -> Result<i64> {
         const LATEST: i64 = -1;
         const CONSUMER: i32 = -1;
         let partitions = vec![ListOffsetsPartition {

@@ -7,6 +7,7 @@ pub mod embedded;
 mod latency;
 pub mod links;
 pub mod service;
+pub mod stall;
 mod throughput;
 
 use anyhow::Result;
@@ -40,6 +41,7 @@ pub const SECTIONS: &[Section] = &[
     dead_host::TWO_LOOPS,
     dead_host::FIRST_ACK,
     dead_host::ONE_LOOP,
+    stall::STALL,
     throughput::PRODUCE,
     throughput::CONSUME,
     batches::BATCHES,

@@ -312,6 +312,7 @@ pub(super) const STEPS: &[Step] = &[
         command: "cd bench; cargo run --quiet --release --bin all -- --only $PART",
         parts: Parts::Cases(&[
             "production,three-brokers,dead-host,two-loops,first-ack",
+            "stall",
             "produce,consume,batches,floor",
             "links,round-trips,variations,latency,transactions,tls",
             "service,partitions,narrow-links,broker-start",
