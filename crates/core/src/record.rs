@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 pub use milena_protocol::records::Header;
-use milena_protocol::records::{Headers, batch_size_upper_bound};
+use milena_protocol::records::{Headers, TimestampType, batch_size_upper_bound};
 
 /// A record to produce. It borrows all data, which is copied only once, into the batch.
 ///
@@ -196,6 +196,8 @@ pub struct RecordMetadata {
     pub offset: Option<i64>,
     /// In milliseconds since the Unix epoch. Set by the broker if the topic uses LogAppendTime.
     pub timestamp: i64,
+    /// Whether the producer or the broker has set the timestamp.
+    pub timestamp_type: TimestampType,
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use milena_protocol::ErrorCode;
-use milena_protocol::records::NO_TIMESTAMP;
+use milena_protocol::records::{NO_TIMESTAMP, TimestampType};
 
 use super::ProduceError;
 use super::unseen_failures::{FailureId, Undelivered, UnseenFailures};
@@ -168,6 +168,10 @@ impl BatchCompletion {
                 partition: self.partition(),
                 offset: base_offset.map(|base| base.saturating_add(i64::from(index))),
                 timestamp: log_append_time.unwrap_or(timestamp),
+                timestamp_type: match log_append_time {
+                    Some(_) => TimestampType::LogAppendTime,
+                    None => TimestampType::CreateTime,
+                },
             }),
             outcome => Err(self.error_at(index, outcome).unwrap_or(ProduceError::Closed)),
         }
