@@ -69,7 +69,8 @@ settings! {
     /// Whether the consumer checks the checksums of batches.
     "check.crcs" check_crcs: bool = true, BOOLEAN;
     /// The rack of the consumer. It then reads from a replica in this rack, if the leader names one
-    /// (KIP-392).
+    /// (KIP-392). If that replica falls behind, the consumer can get no records for up to
+    /// metadata.max.age.ms (5 minutes), as with Java and librdkafka.
     "client.rack" rack: String = String::new(), TEXT;
     /// How long a broker may delay the response to a fetch.
     "fetch.max.wait.ms" fetch_max_wait: Duration = Duration::from_millis(500), millis(0..);
