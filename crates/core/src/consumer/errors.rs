@@ -158,7 +158,8 @@ pub(crate) fn seek_aborted(partition: &TopicPartition) -> Error {
     Error::new(ErrorKind::Aborted, text).at(partition)
 }
 
-/// A session cannot make its transactions any smaller.
+/// A session cannot make its transactions any smaller. The text must not recommend a seek, because
+/// after max.poll.interval.ms the member has lost the partition, and a seek is refused.
 pub(crate) fn record_keeps_timing_out(
     partition: &TopicPartition,
     offset: i64,
@@ -169,7 +170,7 @@ pub(crate) fn record_keeps_timing_out(
     let text = format!(
         "{timeouts} transactions with only the record at offset {offset} of {partition} have \
          timed out after `{setting}` ({timeout:?}): if the brokers are available, raise that \
-         setting, handle the record faster, or skip it with a seek"
+         setting, handle the record faster, or skip that offset in the handler"
     );
     Error::new(ErrorKind::Timeout, text).at(partition).at_offset(offset)
 }
@@ -278,8 +279,11 @@ fn group_advice(code: ErrorCode) -> &'static str {
         ErrorCode::UNSUPPORTED_VERSION => {
             "; set `group.protocol=classic`, or use brokers of Kafka 4.0 or later"
         }
-        ErrorCode::FENCED_INSTANCE_ID | ErrorCode::UNRELEASED_INSTANCE_ID => {
-            "; give each member a `group.instance.id` of its own"
+        ErrorCode::FENCED_INSTANCE_ID => "; give each member a `group.instance.id` of its own",
+        ErrorCode::UNRELEASED_INSTANCE_ID => {
+            "; if the previous member with this `group.instance.id` has crashed, poll again when \
+             its session has expired (after 45 s by default). Only members that run at the same \
+             time need different ids"
         }
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL => {
             "; all members need a strategy of `partition.assignment.strategy` in common, and the \

@@ -251,6 +251,7 @@ mod tests {
                 assert_eq!((error.partition(), error.offset()), (Some(0), Some(slow_offset)));
                 assert_eq!(backlog.positions[0], slow_offset);
                 assert!(error.to_string().contains(&format!("`{setting}` (60s)")), "{error}");
+                assert!(error.to_string().ends_with("skip that offset in the handler"), "{error}");
             }
         }
     }

@@ -200,6 +200,7 @@ fn consumer_57_fatal_errors_end_the_membership() {
             error.contains("group.protocol=classic"),
             code == ErrorCode::UNSUPPORTED_VERSION
         );
+        assert_eq!(error.contains("poll again"), code == ErrorCode::UNRELEASED_INSTANCE_ID);
         assert!(world.group().refusals.len() > 85, "no loop at full speed");
     }
 }
