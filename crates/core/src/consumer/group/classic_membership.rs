@@ -634,7 +634,7 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         {
             self.handle_refusal(code, turn);
         }
-        if self.lifecycle.take_session_timeout(turn.now) {
+        if self.lifecycle.take_session_timeout(turn) {
             self.lose_generation("the session has timed out", turn);
         }
         self.follow_coordinator(turn);

@@ -285,7 +285,7 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
 
         // After a session timeout, the member gives up its partitions but keeps its epoch. If the
         // coordinator still knows the member, it sends the assignment again.
-        if self.lifecycle.take_session_timeout(turn.now) {
+        if self.lifecycle.take_session_timeout(turn) {
             self.reconciliation = Reconciliation::default();
             self.unsent = UnsentFields::ALL;
             self.lifecycle.owned.lose(turn);

@@ -92,6 +92,11 @@ impl MemberLifecycle {
     /// Continues the change of partitions that is in progress, and checks the subscription and
     /// max.poll.interval.ms.
     pub(super) fn advance(&mut self, turn: &mut ConsumerTurn<'_>) -> LifecycleStep {
+        // An application that unsubscribes and subscribes again wants a new start.
+        if self.channel.lock().subscription.must_leave {
+            self.owned.forget_resume_points();
+        }
+
         if !self.is_member() {
             let may_join = self.presence == MemberPresence::Outside
                 && self.topics.is_resolved()
@@ -183,9 +188,9 @@ impl MemberLifecycle {
     }
 
     /// Returns true once if the session has timed out while the member has partitions. They may
-    /// have other owners by now.
-    pub(super) fn take_session_timeout(&mut self, now: Instant) -> bool {
-        if now < self.session.timeout_at() {
+    /// have other owners by now, so the caller must lose them.
+    pub(super) fn take_session_timeout(&mut self, turn: &ConsumerTurn<'_>) -> bool {
+        if turn.now < self.session.timeout_at() {
             return false;
         }
 
@@ -197,6 +202,7 @@ impl MemberLifecycle {
                 "the coordinator has not responded to heartbeats for {:?}: the partitions are lost",
                 self.config.session_timeout
             );
+            self.owned.save_resume_points(turn);
         }
         has_partitions
     }

@@ -10,6 +10,7 @@ use super::{ConsumerTurn, GroupConfig, GroupProtocol, OffsetsByPartition};
 use crate::backoff::RetrySchedule;
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, UnsentRequest};
 use crate::cluster::TopicPartition;
+use crate::consumer::partition_offsets::ResumePoint;
 use crate::consumer::{ConsumerState, FetchId, FetchState, ResetReason, errors};
 use crate::error::Error;
 use crate::metadata::RefreshReason;
@@ -174,16 +175,28 @@ impl OffsetFetchManager {
         state.subscription.note_success(partition);
         state.buffer.with_offsets(partition, |offsets| offsets.commit_fetched(offset));
 
-        match committed {
-            Some(committed) => {
+        match (committed, inherited_start(partition, state)) {
+            (Some(committed), _) => {
                 // If the leader's epoch is newer, the position is validated first (behaviour
                 // field_32).
                 state.move_to(partition, committed.position(), committed.leader_epoch);
             }
-            None if self.config.consumer.reset_lookup().is_some() => {
+            (None, Some(ResumePoint { position, topic_id })) => {
+                tracing::info!(
+                    %partition,
+                    offset = position.offset,
+                    "the group has no commit: continuing where the session has timed out"
+                );
+                // The metadata may lack the topic after a long outage. With the old id attached,
+                // the start is looked up again if the topic turns out to be a new one (behaviour
+                // consumer_100).
+                state.subscription.update_topic_id(partition, topic_id);
+                state.move_to(partition, position, position.offset_epoch);
+            }
+            (None, None) if self.config.consumer.reset_lookup().is_some() => {
                 state.subscription.await_reset(partition, ResetReason::NothingCommitted);
             }
-            None => {
+            (None, None) => {
                 state.fail(partition, errors::nothing_committed(partition, &self.config.group_id));
             }
         }
@@ -237,6 +250,12 @@ impl OffsetFetchManager {
             call.slot.complete(outcome);
         }
     }
+}
+
+/// Returns the start of a partition that has no commit and returns after a session timeout.
+fn inherited_start(partition: &TopicPartition, state: &ConsumerState) -> Option<ResumePoint> {
+    let topic_id = state.subscription.get(partition)?.topic_id;
+    state.buffer.with_offsets(partition, |offsets| offsets.inherited_start(topic_id))?
 }
 
 /// The first error in the response to a lookup of the application.

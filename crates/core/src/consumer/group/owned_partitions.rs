@@ -18,6 +18,8 @@ use milena_protocol::Uuid;
 use super::group_channel::GroupChannel;
 use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent};
 use crate::cluster::TopicPartition;
+use crate::consumer::OffsetReset;
+use crate::consumer::partition_offsets::ResumePoint;
 use crate::time::Instant;
 
 /// New partitions with the ids of their topics. The classic protocol assigns by name: its ids are
@@ -51,6 +53,9 @@ pub(super) struct OwnedPartitions {
     changing: BTreeSet<TopicPartition>,
     /// The partitions to add after the revocation.
     to_add: Option<AddedPartitions>,
+    /// The partitions that were lost by the session timeout. They are kept until the next
+    /// assignment that is not empty, or until the application unsubscribes.
+    resume_points: BTreeMap<TopicPartition, ResumePoint>,
 }
 
 impl OwnedPartitions {
@@ -62,6 +67,7 @@ impl OwnedPartitions {
             step: None,
             changing: BTreeSet::new(),
             to_add: None,
+            resume_points: BTreeMap::new(),
         }
     }
 
@@ -120,6 +126,16 @@ impl OwnedPartitions {
 
     fn add(&mut self, partitions: &AddedPartitions, turn: &ConsumerTurn<'_>) -> ChangeStep {
         turn.state.buffer.announce(partitions);
+
+        // A member that returns to its group often gets an empty assignment first, while another
+        // member still has to release the partitions. A lost partition that is missing from a later
+        // assignment has moved, so its resume point is dropped here.
+        if !partitions.is_empty() {
+            for (partition, start) in std::mem::take(&mut self.resume_points) {
+                turn.state.buffer.with_offsets(&partition, |offsets| offsets.inherit(start));
+            }
+        }
+
         self.partitions.extend(partitions.keys().cloned());
         self.changing = partitions.keys().cloned().collect();
         self.push_event(RebalanceEvent::Assigned, turn);
@@ -133,6 +149,23 @@ impl OwnedPartitions {
     ) {
         self.channel
             .push_event(event(self.changing.iter().cloned().collect()), &turn.state.group.member);
+    }
+
+    /// Remembers where the partitions continue, before they are lost by the session timeout. Only
+    /// `latest` needs that, because the other policies do not start at the end of the log.
+    pub(super) fn save_resume_points(&mut self, turn: &ConsumerTurn<'_>) {
+        if self.config.consumer.offset_reset != Some(OffsetReset::Latest) {
+            return;
+        }
+
+        let points = turn.state.buffer.collect(|partition, buffered| {
+            Some((partition.clone(), buffered.offsets().resume_point()?))
+        });
+        self.resume_points = points.into_iter().collect();
+    }
+
+    pub(super) fn forget_resume_points(&mut self) {
+        self.resume_points.clear();
     }
 
     /// Removes all partitions without waiting, because they may already belong to other members.

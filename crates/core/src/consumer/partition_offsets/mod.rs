@@ -24,7 +24,8 @@
 //!    happened later. With auto-commit, the handled records count as committed.
 //! 5. A record or a commit from an earlier assignment, or from a deleted topic, says nothing about
 //!    the partition as it is now. A new assignment remembers nothing, and starts at the group's
-//!    commit unless the program chooses a start.
+//!    commit unless the program chooses a start. The one exception is a [`ResumePoint`]: it
+//!    replaces `latest` for a partition that returns after a session timeout, and has no commit.
 //!
 //! For example, a poll delivers the records 10 to 19, and another task seeks to 50. The position is
 //! 50 at once, but auto-commit keeps writing 10, because the work on those records may still fail.
@@ -58,6 +59,7 @@ mod next_poll;
 mod origin;
 mod position;
 mod progress;
+mod resume_point;
 mod store;
 mod transaction;
 
@@ -74,6 +76,7 @@ use store::StoreMode;
 use transaction::TransactionMode;
 
 pub use librdkafka::CommitTrigger;
+pub(super) use resume_point::ResumePoint;
 
 /// How delivered records become handled, so that commits may cover them. It is chosen when a
 /// consumer is built or converted.
@@ -111,6 +114,9 @@ pub(super) struct PartitionOffsets {
     origin: OffsetsOrigin,
     position: ReadPosition,
     mode: Mode,
+    /// Where the previous assignment has ended, if a session timeout has ended it. A seek discards
+    /// it.
+    inherited_start: Option<ResumePoint>,
 }
 
 /// The state of a [`Handling`].
@@ -162,6 +168,7 @@ impl PartitionOffsets {
             origin: OffsetsOrigin::new(id, topic_id),
             position: ReadPosition::default(),
             mode: Mode::new(handling, WorkProgress::default()),
+            inherited_start: None,
         };
         if start != StartAt::Committed {
             offsets.sought(id, start, topic_id);
@@ -272,6 +279,7 @@ impl PartitionOffsets {
     /// The program continues at `start`. `topic_id` is the topic that the group has assigned, or
     /// zero for any topic with that name.
     pub(super) fn sought(&mut self, id: FetchId, start: StartAt, topic_id: Uuid) {
+        self.inherited_start = None;
         self.apply(OffsetEvent::Seeking(start));
         // A handled offset that outlives the seek belongs to the topic that was read so far. We
         // keep that id with it, so that it is never committed for a recreated topic.
