@@ -314,8 +314,19 @@ impl Subscriber {
         let log_of = |partition| model.log(partition).unwrap_or_default();
 
         let mut received = Received::default();
+        let mut generation = None;
         while (0..required).any(|partition| received.of(partition) != log_of(partition)) {
-            received.add(self.poll(until, call).await?, call)?;
+            let polled = self.poll(until, call).await?;
+
+            // When the leader of a classic group finds a new partition, it rebalances. Its eager
+            // assignor revokes all partitions, and without a commit, each begins at offset 0 again.
+            // With KIP-848, the member keeps its partitions, so no record may be repeated.
+            let current = Some(self.consumer.control().group_metadata().generation);
+            if self.is_classic && current != generation {
+                generation = current;
+                received = Received::default();
+            }
+            received.add(polled, call)?;
 
             if received.0.iter().any(|(partition, found)| !log_of(*partition).starts_with(found)) {
                 return Err(format!("wrong start: {call} returns {received:?}, not {model:?}"));
