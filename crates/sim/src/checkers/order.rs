@@ -24,10 +24,12 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let earlier = first_copies.insert(record, place);
         if promises.is_idempotent || promises.retries == 0 || conditions.is_undisturbed {
             // If the leader forgot the producer before the first copy, that is no excuse, because
-            // writing the first copy restored its state.
-            let excuse = forgotten
-                .iter()
-                .find(|forgotten| forgotten.offset > earlier.unwrap_or(place).offset);
+            // writing the first copy restored its state. Nor is it one if it did so only after the
+            // second copy.
+            let excuse = forgotten.iter().find(|forgotten| match earlier {
+                Some(earlier) => (earlier.offset + 1..=place.offset).contains(&forgotten.offset),
+                None => forgotten.offset > place.offset,
+            });
             let violation =
                 earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
             verdict.judge(Check::Duplicates, excuse.map(|forgotten| forgotten.cause), violation);

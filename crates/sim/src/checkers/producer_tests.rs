@@ -194,6 +194,7 @@ fn checkers_of_producers_find_exactly_the_error() {
         (&[0, 1, 2, 2], |history| forget(history, 0, 6), "twice"),
         (&[0, 1, 1, 2], |history| forget(history, 0, 4), "twice"),
         (&[0, 1, 2, 2], |history| forget_at_offset(history, 2), "twice"),
+        (&[0, 1, 2, 2], |history| forget_at_offset(history, 4), "twice"),
         (&[0, 2, 1], |_| {}, "out of order"),
         (&[0, 2, 1], |history| forget_at_offset(history, 1), ""),
         (&[0, 2, 1], |history| forget_at_offset(history, 0), "out of order"),
