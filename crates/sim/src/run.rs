@@ -141,7 +141,10 @@ async fn play(seed: u64, options: Options) -> Report {
     let history = std::mem::take(&mut *sim.history());
     run.end().await;
     drop(entered);
-    let Verdict { violations, tally } = check(&history);
+    let Verdict { violations, excused, tally } = check(&history);
+    for (excuse, violation) in &excused {
+        note!(sim.trace, "EXCUSED by {excuse:?}: {violation}");
+    }
     for violation in &violations {
         note!(sim.trace, "VIOLATION: {violation}");
     }

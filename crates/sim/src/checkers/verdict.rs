@@ -111,6 +111,9 @@ impl fmt::Display for Tally {
 pub struct Verdict {
     /// The broken guarantees. The text before the first colon is the kind.
     pub violations: Vec<String>,
+    /// The broken guarantees that have an excuse. They are far fewer than the excused items of the
+    /// tally, most of which are correct.
+    pub excused: Vec<(Excuse, String)>,
     /// How much was judged and excused.
     pub tally: Tally,
 }
@@ -129,7 +132,12 @@ impl Verdict {
         violation: Option<String>,
     ) {
         *self.tally.0.entry(check).or_default().entry(excuse).or_default() += 1;
-        self.violations.extend(violation.filter(|_| excuse.is_none()));
+
+        let Some(violation) = violation else { return };
+        match excuse {
+            Some(excuse) => self.excused.push((excuse, violation)),
+            None => self.violations.push(violation),
+        }
     }
 
     /// Runs some of the checkers, and returns their violations.
