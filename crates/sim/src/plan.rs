@@ -19,6 +19,7 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_storage::FsyncPolicy;
 
+use self::producers::MANY_WAITERS;
 use crate::choices::SeedChoices;
 use crate::defect::Defect;
 use crate::network::CLIENT_PORT;
@@ -34,7 +35,7 @@ pub use consumers::{
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
 pub use processors::{BatchPlan, DatabasePlan, ProcessorPlan};
-pub use producers::{Placement, ProducerPlan, ProducerUsage, RecordKinds, SendStyle};
+pub use producers::{Placement, ProducerPlan, ProducerUsage, RecordKinds, SendStyle, SurgePlan};
 pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;
 pub(crate) use share_groups::{DEAD_LETTERS, SHARE_GROUP};
@@ -126,6 +127,8 @@ impl Plan {
             WorldKind::LoadingCoordinator => {
                 &[Group, Group, Transactions, Transactions, ShareGroup]
             }
+            // Only the caller can turn this choice on here. A seed draws it after its workload.
+            _ if choices.has(MANY_WAITERS, 0) => &[Consumers],
             _ => &[
                 Consumers,
                 Consumers,

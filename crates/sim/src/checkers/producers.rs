@@ -23,6 +23,8 @@ const CLIENT_MEMORY: usize = 200 << 10;
 const BROKER_MEMORY: usize = 256 << 10;
 /// The memory of a record's `Delivery`, if the record has a batch of its own.
 const DELIVERY_MEMORY: usize = 400;
+/// The state of a `send` that waits for buffer.memory. It has about 850 bytes.
+const WAITER_MEMORY: usize = 1_024;
 /// The tables that the codecs keep for each thread.
 const CODEC_MEMORY: usize = 32 << 20;
 /// What the runtime and the program keep after the last producer.
@@ -181,8 +183,10 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
         .saturating_mul(2)
         .saturating_add(CLIENT_MEMORY + machine.world.brokers * BROKER_MEMORY);
     let of_deliveries = usize::try_from(machine.queued).unwrap_or(0) * DELIVERY_MEMORY;
-    let of_all =
-        of_client.saturating_mul(machine.clients as usize).saturating_add(of_deliveries + codecs);
+    let of_waiters = machine.surge_callers * WAITER_MEMORY;
+    let of_all = of_client
+        .saturating_mul(machine.clients as usize)
+        .saturating_add(of_deliveries + of_waiters + codecs);
     let batch_limit = if promises.is_idempotent { usize::MAX } else { promises.batch_size };
     let limits = [
         (

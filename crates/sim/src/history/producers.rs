@@ -208,6 +208,8 @@ pub struct ProducerHistory {
     pub created: u64,
     /// The number of records that it has queued.
     pub queued: u64,
+    /// The number of callers that its surges have started.
+    pub surge_callers: usize,
     /// The periods in which its process was stopped.
     pub freezes: Vec<RangeInclusive<Duration>>,
     /// The time from which each of its producers may give up its records, because the program has

@@ -68,6 +68,17 @@ const ENDS: &[Setting] = &[
     Setting::one_of("delivery.timeout.ms", &["0", "2147483647"]).percent(3),
 ];
 
+/// The name of the choice that gives the first producer a [`SurgePlan`]. It does not begin with the
+/// producer's name, because small worlds would draw it then.
+pub(super) const MANY_WAITERS: &str = "many-waiters";
+
+/// The settings of a producer with surges: a few dozen records fill its buffer, and its callers
+/// wait for long enough to pile up.
+const SURGE: &[Setting] = &[
+    Setting::range("buffer.memory", 2 << 10, 32 << 10).percent(100),
+    Setting::range("max.block.ms", 500, 60_000).percent(100),
+];
+
 /// Enough for each plain record.
 const SIZE_MIN: i64 = 512;
 
@@ -144,6 +155,16 @@ pub struct ProducerUsage {
     pub crashes: bool,
 }
 
+/// A surge of callers, as in a server that starts a task for each request. They arrive at a fixed
+/// rate, however slow the producer is.
+#[derive(Debug, Clone, Copy)]
+pub struct SurgePlan {
+    /// The number of callers in one surge.
+    pub callers: u64,
+    /// The number of callers that arrive in a second.
+    pub rate: u64,
+}
+
 /// The parameters of a producer and its program.
 #[derive(Debug, Clone)]
 pub struct ProducerPlan {
@@ -169,6 +190,8 @@ pub struct ProducerPlan {
     pub records: RecordKinds,
     /// The behaviour.
     pub usage: ProducerUsage,
+    /// The surges of callers, if the program has some.
+    pub surge: Option<SurgePlan>,
 }
 
 impl ProducerPlan {
@@ -177,6 +200,9 @@ impl ProducerPlan {
         let mut first = Self::random(0, choices);
         if !has_fast_readers {
             (first.pause, first.usage.flood) = (Duration::from_secs(1), first.usage.flood.min(30));
+        }
+        if has_fast_readers && choices.has(MANY_WAITERS, 12) {
+            first.add_surges(choices);
         }
         let second = (has_fast_readers
             && choices.has("second-producer", if choices.is_large_world() { 70 } else { 15 }))
@@ -240,8 +266,31 @@ impl ProducerPlan {
                 freezes: has("freezes", 15),
                 crashes: has("crashes", 10),
             },
+            surge: None,
             name,
         }
+    }
+
+    /// Makes hundreds of callers wait for a small buffer. They replace the floods, so that the run
+    /// stays cheap.
+    fn add_surges(&mut self, choices: &SeedChoices) {
+        use Placement::{BuiltIn, Named, Partitioner};
+        let choice = |what: &str| format!("{MANY_WAITERS}/{what}");
+
+        self.settings.extend(choices.settings(MANY_WAITERS, SURGE));
+        repair(&mut self.settings);
+        self.config = parse(&self.settings);
+
+        // Only a record without a key and without a partition can move while it waits.
+        self.records.key_percent = 50;
+        self.placement =
+            choices.pick(&choice("placement"), &[BuiltIn, BuiltIn, BuiltIn, Named, Partitioner]);
+
+        self.usage.flood = 0;
+        self.surge = Some(SurgePlan {
+            callers: choices.pick(&choice("callers"), &[300, 300, 600]),
+            rate: choices.pick(&choice("rate"), &[2_000, 500, 5_000, 20_000]),
+        });
     }
 
     /// Whether the settings let the producer deliver a plain record in a healthy cluster, and

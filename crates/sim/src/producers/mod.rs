@@ -2,7 +2,8 @@
 //!
 //! Start with [`machine`], which runs the [`program`] and freezes or kills its process. The program
 //! builds one producer after the other. Each one is a [`session`], which several [`writer`] tasks
-//! share. They send the [`records`], and note all results in the [`recorder`].
+//! share. They send the [`records`], and note all results in the [`recorder`]. In some runs, a
+//! [`surge`] adds hundreds of writers that send one record each.
 
 mod extensions;
 pub(crate) mod machine;
@@ -11,4 +12,5 @@ mod recorder;
 mod records;
 mod session;
 pub(crate) mod short_lived_topics;
+mod surge;
 mod writer;

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::recorder::ProducerRecorder;
 use super::session::Session;
+use super::surge::{self, Surges};
 use super::writer::Writer;
 use crate::checkers::liveness::RECOVERY;
 use crate::note;
@@ -61,6 +62,9 @@ pub(super) async fn run(recorder: ProducerRecorder) {
         writers.retain(|task: &JoinHandle<()>| !task.is_finished());
         for _ in 0..plan.tasks {
             writers.push(spawn(writer().run()));
+        }
+        if let Some(surge) = plan.surge {
+            writers.push(spawn(Surges::new(surge, &session, &producer, &handovers).run()));
         }
         let ending = wait_for_ending(&session, &mut rng).await;
         let has_failed = session.is_over();
@@ -221,5 +225,8 @@ async fn end(
     let _panic_is_reported = collector.await;
     recorder.note_end("a call after `close`", closed_at, Duration::ZERO);
     session.note_closed(&result);
+    if recorder.plan.surge.is_some() {
+        surge::check_buffer_is_free(recorder, &producer).await;
+    }
     None
 }

@@ -92,6 +92,29 @@ impl Writer {
         }
     }
 
+    /// Sends one record and waits for its result, as the handler of a request does. One call in
+    /// three has a timeout around it.
+    pub(super) async fn send_one(mut self) {
+        let drafts = [self.records.next(true)];
+        let style = self.rng.pick(&[SendStyle::SendAndWait, SendStyle::AwaitEach]);
+        let longest = self.rng.pick(&[ms(30), ms(300), secs(3)]);
+        let patience = self.rng.time(ms(0), longest);
+        let has_timeout = self.rng.one_in(3);
+
+        let no_pauses = (usize::MAX, Duration::ZERO);
+        let call = self.send_each(&drafts, style, no_pauses, false);
+        if !has_timeout {
+            call.await;
+            return;
+        }
+
+        let recorder = &self.session.recorder;
+        let is_cancelled = timeout(patience, call).await.is_err();
+        if is_cancelled && recorder.update_record(drafts[0].id, |sent| sent.queued.is_none()) {
+            recorder.sim.visit("many waiters: a caller gave up before its record was queued");
+        }
+    }
+
     async fn send_burst(&mut self, count: u64, is_wild: bool) {
         let plan = Arc::clone(&self.session.recorder.plan);
         let mut drafts = {

@@ -105,6 +105,12 @@ fn calls_follow_a_cluster_that_is_changed_on_purpose() {
     }
 }
 
+/// The cases are that 100 callers wait at once, and that the timeout of one of them ends its wait.
+#[test]
+fn hundreds_of_callers_wait_for_memory_under_faults() {
+    assert_reaches("many-waiters", &[("many waiters: ", 2)]);
+}
+
 /// The states are the seven requests of members, and loading.
 #[test]
 fn groups_survive_their_coordinator_in_every_state() {
