@@ -9,6 +9,8 @@
 //! A request that has timed out can still arrive after its successor, and the client cannot notice
 //! that. Therefore it never leaves out an offset because the group "already has it": the next
 //! commit of 20 is what repairs the late 10.
+//!
+//! A call and the request that carries it have separate deadlines: see `request_deadline`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -79,7 +81,8 @@ struct CommitInFlight {
     member: GroupMetadata,
     offsets: OffsetsToCommit,
     topic_ids: TopicIds,
-    calls: Vec<CommitCall>,
+    /// The calls that still wait for the response, oldest first.
+    calls: VecDeque<CommitCall>,
     /// Whether the request includes auto-committed offsets.
     is_automatic: bool,
     /// Whether the request includes the final offsets of revoked partitions.
@@ -160,17 +163,36 @@ impl CommitManager {
         group.committing = group.unpositioned.iter().filter(is_pending).cloned().collect();
     }
 
-    /// Fails the calls whose deadline has passed.
+    /// Fails the calls whose deadline has passed. The request in flight continues for its other
+    /// calls, so the offsets of a call that has timed out may still be committed.
     fn time_out(&mut self, turn: &ConsumerTurn<'_>) {
-        while let Some(mut call) = self.calls.pop_front_if(|call| turn.now >= call.deadline) {
-            let cause = match (turn.client.metadata.lockout_reason(), &self.last_error) {
-                (Some(reason), _) => reason.to_string(),
-                (None, Some(last)) => last.error.to_string(),
-                (None, None) => "the coordinator has not answered earlier requests".to_owned(),
-            };
+        while let Some(mut call) = self.take_expired_call(turn.now) {
             let waited = turn.now - call.called_at;
             let cluster = turn.client.metadata.cluster();
-            call.slot.fail(errors::commit_timed_out(waited, &cause, cluster));
+            call.slot.fail(errors::commit_timed_out(waited, &self.wait_reason(turn), cluster));
+        }
+    }
+
+    fn take_expired_call(&mut self, now: Instant) -> Option<CommitCall> {
+        let is_expired = |call: &mut CommitCall| now >= call.deadline;
+        if let Some(commit) = &mut self.in_flight
+            && let Some(call) = commit.calls.pop_front_if(is_expired)
+        {
+            return Some(call);
+        }
+        self.calls.pop_front_if(is_expired)
+    }
+
+    /// Says why commits do not complete.
+    fn wait_reason(&self, turn: &ConsumerTurn<'_>) -> String {
+        let current = match &self.in_flight {
+            Some(commit) => turn.client.wait_reason(commit.token, turn.now),
+            None => turn.client.metadata.lockout_reason(),
+        };
+        match (current, &self.last_error) {
+            (Some(reason), _) => reason.to_string(),
+            (None, Some(last)) => last.error.to_string(),
+            (None, None) => format!("{} has not answered", self.config.coordinator()),
         }
     }
 
@@ -239,8 +261,8 @@ impl CommitManager {
         &mut self,
         offsets: &mut OffsetsToCommit,
         turn: &ConsumerTurn<'_>,
-    ) -> Vec<CommitCall> {
-        let mut calls = Vec::new();
+    ) -> VecDeque<CommitCall> {
+        let mut calls = VecDeque::new();
         for call in self.calls.drain(..) {
             // The request carries the member's current generation, not the one from the time of the
             // call. Suppose that a commit of 10 waits for a retry while the partition moves to
@@ -260,7 +282,7 @@ impl CommitManager {
                 is_recreated(partition, id, &turn.client.metadata)
             });
             offsets.extend(call.offsets.clone());
-            calls.push(call);
+            calls.push_back(call);
         }
 
         // While a topic is missing from the metadata, the waiting offsets may belong to both a
@@ -305,8 +327,7 @@ impl CommitManager {
         let request =
             member_commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
 
-        let timeout_at = turn.now + self.config.consumer.client.request_timeout;
-        let deadline = calls.iter().map(|call| call.deadline).fold(timeout_at, Instant::min);
+        let deadline = self.request_deadline(&calls, is_automatic, turn.now);
         let token = turn.client.submit(
             self.config.coordinator(),
             UnsentRequest::new(request, deadline),
@@ -323,6 +344,27 @@ impl CommitManager {
             ends_release: group.released.is_some(),
             was_joining: group.is_joining,
         });
+    }
+
+    /// Returns when a request is given up: after request.timeout.ms, or earlier if neither a call
+    /// nor auto-commit waits for it any more. An unwanted request would only delay a close.
+    ///
+    /// The deadline of the oldest call must not end the request. Suppose that a call arrives every
+    /// 5 ms, and that the coordinator was away for longer than default.api.timeout.ms. The oldest
+    /// call then has at most 5 ms left. If a round trip takes 20 ms, each request would time out,
+    /// so the backlog would never shrink, and every call would fail although the coordinator is
+    /// back.
+    fn request_deadline(
+        &self,
+        calls: &VecDeque<CommitCall>,
+        is_automatic: bool,
+        now: Instant,
+    ) -> Instant {
+        let timeout_at = now + self.config.consumer.client.request_timeout;
+        match calls.iter().map(|call| call.deadline).max() {
+            Some(last_deadline) if !is_automatic => last_deadline.min(timeout_at),
+            _ => timeout_at,
+        }
     }
 
     /// Handles a response that has no error of the whole group.
@@ -456,7 +498,7 @@ impl CommitManager {
 
     fn fail(
         &mut self,
-        mut commit: CommitInFlight,
+        commit: CommitInFlight,
         error: &Error,
         recovery: CommitRecovery,
         turn: &mut ConsumerTurn<'_>,
@@ -464,11 +506,13 @@ impl CommitManager {
         self.note_error(error, recovery, &commit, turn);
 
         let is_retriable = recovery == CommitRecovery::Retry;
-        let failed =
-            commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
-        failed.for_each(|mut call| call.slot.fail(error.clone()));
+        let (retried, failed): (Vec<_>, Vec<_>) = commit
+            .calls
+            .into_iter()
+            .partition(|call| is_retriable && call.mode == CommitMode::Sync);
+        failed.into_iter().for_each(|mut call| call.slot.fail(error.clone()));
         // The calls that are retried go before the newer ones, so that the order is kept.
-        commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
+        retried.into_iter().rev().for_each(|call| self.calls.push_front(call));
 
         if is_retriable {
             self.retry.back_off(turn.client.backoff(), turn.now);
@@ -527,8 +571,9 @@ impl RequestManager<ConsumerState> for CommitManager {
         };
         let leave_at = self.leave_at.unless_reached(turn.now);
         let mut poll_at = commit_at.min(self.schedule_renewal(turn)).min(leave_at);
-        if let Some(call) = self.calls.front() {
-            poll_at = poll_at.min(call.deadline);
+        let oldest_in_flight = self.in_flight.as_ref().and_then(|commit| commit.calls.front());
+        if let Some(oldest) = oldest_in_flight.or(self.calls.front()) {
+            poll_at = poll_at.min(oldest.deadline);
         }
         poll_at
     }

@@ -156,6 +156,73 @@ fn consumer_63_timeout_of_a_commit_names_the_last_cause() {
     }
 }
 
+/// The second and the third call share a request, whose response arrives after 4 s.
+#[test]
+fn consumer_63_call_in_flight_times_out_without_ending_its_request() {
+    let mut world = World::of_one(1, &[MANUAL, ("default.api.timeout.ms", "3000")]);
+    world.peer().broker(2).delay = secs(2);
+    let mut calls = [(1, ms(100)), (2, ms(1_800)), (3, ms(1_150))].map(|(offset, pause)| {
+        let pending = world.members[0].commit(0, offset);
+        world.run(pause);
+        pending
+    });
+    assert!(calls[1].try_take().is_none());
+
+    world.run(ms(100));
+    let error = calls[1].try_take().expect("it has ended").expect_err("a timeout").to_string();
+    assert!(error.contains("after 3000 ms") && error.contains("coordinator"), "{error}");
+
+    world.run(secs(1));
+    assert!(matches!(calls[2].try_take(), Some(Ok(()))));
+    assert_eq!(world.peer().count(ApiKey::OffsetCommit), 2);
+}
+
+/// A consumer that has assigned partition 0 to itself, and whose calls time out after a second.
+fn with_assigned_partition() -> World {
+    let mut world = World::new(1);
+    world.append(9);
+    world.add_unsubscribed(&[MANUAL, ("default.api.timeout.ms", "1000")]);
+    let member = &mut world.members[0];
+    member.polls = false;
+    member.owned.insert(partition(0));
+    member.handle.assign([(partition(0), StartAt::Beginning)].into(), member.harness.now);
+    world.run(secs(1));
+    world
+}
+
+/// Without a generation, the coordinator would accept the offset however late it came.
+#[test]
+fn consumer_63_request_is_not_sent_after_all_its_calls_have_timed_out() {
+    let mut world = with_assigned_partition();
+    world.refuse(ApiKey::FindCoordinator, ErrorCode::COORDINATOR_NOT_AVAILABLE, 100);
+    let pending = world.members[0].commit(0, 5);
+    assert!(outcome(&mut world, pending).is_err());
+
+    world.group().refusals.clear();
+    world.run(secs(10));
+    assert_eq!(world.peer().count(ApiKey::OffsetCommit), 0);
+}
+
+/// The commit waits for a retry when the partition is assigned again. It then succeeds, or times
+/// out.
+#[test]
+fn lookup_of_the_start_waits_until_the_commit_of_its_partition_has_ended() {
+    for (refusals, first) in [(2, 5), (100, 3)] {
+        let mut world = with_assigned_partition();
+        world.group().committed.insert(partition(0), 3);
+        world.refuse(ApiKey::OffsetCommit, LOADING, refusals);
+        drop([4, 5].map(|offset| world.members[0].commit(0, offset)));
+
+        for starts in [BTreeMap::new(), [(partition(0), StartAt::Committed)].into()] {
+            world.run(ms(50));
+            world.members[0].handle.assign(starts, world.members[0].harness.now);
+        }
+        world.members[0].polls = true;
+        world.run(secs(2));
+        assert_eq!(world.members[0].read[&partition(0)][0], first);
+    }
+}
+
 #[test]
 fn consumer_63_unknown_topic_is_retried_while_it_exists() {
     for code in [ErrorCode::UNKNOWN_TOPIC_ID, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION] {

@@ -6,6 +6,7 @@ mod closing;
 mod commits;
 mod consumer_protocol;
 pub(crate) mod coordinator;
+mod many_callers;
 mod outages;
 mod processor_watch;
 mod readers;
