@@ -91,6 +91,67 @@ struct CommitInFlight {
     was_joining: bool,
 }
 
+/// The calls that wait for the commit in flight, or for the backoff, oldest first.
+///
+/// Thousands of calls can wait while the coordinator is away, and each new one causes a turn of the
+/// driver. So only a new request may look at all of them.
+#[derive(Debug, Default)]
+struct WaitingCommits {
+    calls: VecDeque<CommitCall>,
+    /// How many of the calls have an offset for each partition. No count is 0.
+    counts: BTreeMap<TopicPartition, usize>,
+}
+
+impl WaitingCommits {
+    fn len(&self) -> usize {
+        self.calls.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.calls.is_empty()
+    }
+
+    fn front(&self) -> Option<&CommitCall> {
+        self.calls.front()
+    }
+
+    fn has_partition(&self, partition: &TopicPartition) -> bool {
+        self.counts.contains_key(partition)
+    }
+
+    fn push_back(&mut self, call: CommitCall) {
+        self.count_partitions(&call);
+        self.calls.push_back(call);
+    }
+
+    fn push_front(&mut self, call: CommitCall) {
+        self.count_partitions(&call);
+        self.calls.push_front(call);
+    }
+
+    fn count_partitions(&mut self, call: &CommitCall) {
+        for partition in call.offsets.keys() {
+            *self.counts.entry(partition.clone()).or_default() += 1;
+        }
+    }
+
+    fn pop_expired(&mut self, now: Instant) -> Option<CommitCall> {
+        let call = self.calls.pop_front_if(|call| now >= call.deadline)?;
+        for partition in call.offsets.keys() {
+            match self.counts.get_mut(partition) {
+                Some(1) => _ = self.counts.remove(partition),
+                Some(count) => *count -= 1,
+                None => bug!("{partition} of a waiting commit was not counted"),
+            }
+        }
+        Some(call)
+    }
+
+    fn take_all(&mut self) -> VecDeque<CommitCall> {
+        std::mem::take(self).calls
+    }
+}
+
 /// Commits offsets, for calls of the application and for auto-commit.
 ///
 /// Unchanged offsets are sent too, because a delayed request may have overwritten them at the
@@ -100,8 +161,7 @@ pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
     channel: Arc<GroupChannel>,
     new_calls: CallReceiver<CommitCall>,
-    /// Calls that wait for the commit in flight, or for the backoff.
-    calls: VecDeque<CommitCall>,
+    calls: WaitingCommits,
     in_flight: Option<CommitInFlight>,
     retry: RetrySchedule,
     /// The error of the last commit. None after a success.
@@ -129,7 +189,7 @@ impl CommitManager {
             config: Arc::clone(config),
             channel: Arc::clone(channel),
             new_calls,
-            calls: VecDeque::new(),
+            calls: WaitingCommits::default(),
             in_flight: None,
             retry: RetrySchedule::default(),
             last_error: None,
@@ -155,10 +215,9 @@ impl CommitManager {
         // Only the lookup of committed offsets needs to know which partitions are being committed,
         // so we check just the partitions that are waiting for such a lookup.
         let group = &mut turn.state.group;
-        let in_flight = self.in_flight.iter().map(|commit| &commit.offsets);
-        let pending = self.calls.iter().map(|call| &call.offsets).chain(in_flight);
         let is_pending = |partition: &&TopicPartition| {
-            pending.clone().any(|offsets| offsets.contains_key(partition))
+            self.calls.has_partition(partition)
+                || self.in_flight.as_ref().is_some_and(|sent| sent.offsets.contains_key(partition))
         };
         group.committing = group.unpositioned.iter().filter(is_pending).cloned().collect();
     }
@@ -174,13 +233,12 @@ impl CommitManager {
     }
 
     fn take_expired_call(&mut self, now: Instant) -> Option<CommitCall> {
-        let is_expired = |call: &mut CommitCall| now >= call.deadline;
         if let Some(commit) = &mut self.in_flight
-            && let Some(call) = commit.calls.pop_front_if(is_expired)
+            && let Some(call) = commit.calls.pop_front_if(|call| now >= call.deadline)
         {
             return Some(call);
         }
-        self.calls.pop_front_if(is_expired)
+        self.calls.pop_expired(now)
     }
 
     /// Says why commits do not complete.
@@ -263,7 +321,7 @@ impl CommitManager {
         turn: &ConsumerTurn<'_>,
     ) -> VecDeque<CommitCall> {
         let mut calls = VecDeque::new();
-        for call in self.calls.drain(..) {
+        for call in self.calls.take_all() {
             // The request carries the member's current generation, not the one from the time of the
             // call. Suppose that a commit of 10 waits for a retry while the partition moves to
             // another member, which commits 50, and then comes back. The coordinator would accept
