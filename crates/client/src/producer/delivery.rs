@@ -217,11 +217,10 @@ impl Deliveries {
             poll_fn(|cx| delivery.poll_complete(cx)).await;
         }
 
-        let mut errors = std::iter::from_fn(|| self.try_next()).filter_map(Result::err);
-        let Some(mut first) = errors.next() else { return Ok(()) };
+        let Some(mut first) = self.next_error().await else { return Ok(()) };
 
         let mut count = 1;
-        for error in errors {
+        while let Some(error) = self.next_error().await {
             count += 1;
             if error.maybe_written() {
                 first = first.with_maybe_written(true);
@@ -232,6 +231,16 @@ impl Deliveries {
             first = first.context(format!("{count} records were not delivered; the first one"));
         }
         Err(first)
+    }
+
+    /// Takes results up to the next error. Returns None only if no delivery remains, whereas
+    /// `try_next` also does so for a pending one.
+    async fn next_error(&mut self) -> Option<Error> {
+        loop {
+            if let Err(error) = self.next().await? {
+                return Some(error);
+            }
+        }
     }
 
     fn poll_oldest(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RecordMetadata>>> {

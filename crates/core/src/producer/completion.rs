@@ -241,6 +241,13 @@ pub struct Delivery {
     timestamp: i64,
 }
 
+/// The batch that had a record when [`Delivery::locate`] looked for it.
+struct CurrentBatch<'a> {
+    batch: &'a BatchCompletion,
+    /// Whether the batch was acknowledged or had failed at that moment.
+    has_result: bool,
+}
+
 impl Delivery {
     #[inline]
     pub(crate) fn new(completion: Arc<BatchCompletion>, index: u32, timestamp: i64) -> Self {
@@ -261,26 +268,32 @@ impl Delivery {
     /// How often the record was sent. 0 while it waits in the producer's queue. More than 1 after a
     /// retry. A record that failed with 0 attempts is certainly not in the log.
     pub fn attempts(&self) -> u32 {
-        self.current_batch().attempts.load(Ordering::Relaxed)
+        self.locate().batch.attempts.load(Ordering::Relaxed)
     }
 
     /// Whether a broker may have written the record. False only if it was never sent, or if brokers
     /// have refused every attempt.
     pub fn maybe_written(&self) -> bool {
-        self.current_batch().maybe_written()
+        self.locate().batch.maybe_written()
     }
 
-    /// The batch that has the record now, after all splits.
+    /// Follows all splits to the batch that has the record now.
     #[inline]
-    fn current_batch(&self) -> &BatchCompletion {
+    fn locate(&self) -> CurrentBatch<'_> {
         let mut batch = &self.completion;
         let mut index = self.index;
-        while let Some(Outcome::Split(pieces)) = batch.outcome.get()
-            && let Some(piece) = piece_of(pieces, index)
-        {
-            (batch, index) = piece;
+        loop {
+            // Load each outcome only once. The driver can split the batch at any moment, and a
+            // second load would take that split for the result of a record that is still pending.
+            let outcome = batch.outcome.get();
+            if let Some(Outcome::Split(pieces)) = outcome
+                && let Some(piece) = piece_of(pieces, index)
+            {
+                (batch, index) = piece;
+            } else {
+                return CurrentBatch { batch, has_result: outcome.is_some() };
+            }
         }
-        batch
     }
 
     /// The record's result, if it is available.
@@ -302,7 +315,7 @@ impl Delivery {
     /// Whether the record has a result.
     #[inline]
     pub fn is_complete(&self) -> bool {
-        self.current_batch().outcome.get().is_some()
+        self.locate().has_result
     }
 
     /// Waits until the record has a result. Unlike the future, this does not count a failure as

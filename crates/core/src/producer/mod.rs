@@ -36,6 +36,8 @@ mod write_check;
 
 pub use buffer_pool::{BufferPool, MemoryWait, PoolClosed, PooledBuffer, QueueId, Reservation};
 pub use completion::{BatchCompletion, BatchObserver, CompletedBatch, Delivery};
+#[cfg(test)]
+pub(crate) use completion::{IncompleteBatches, Outcome, Piece};
 pub use compression_job::CompressionJob;
 pub use engine::{ProducerEngine, ProducerShared};
 pub use error::{AppendError, ProduceError};

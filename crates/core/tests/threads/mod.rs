@@ -12,6 +12,7 @@ mod consumer;
 #[allow(dead_code, reason = "the integration tests use the other parts")]
 #[path = "../it/group_membership/coordinator.rs"]
 mod coordinator;
+mod deliveries;
 mod group;
 mod primitives;
 mod producer;
