@@ -173,6 +173,35 @@ fn new_reader_must_start_at_a_confirmed_commit() {
     check(("enable.auto.commit", "false"), &steps(CommitResponse::Refused), "wrong first record");
 }
 
+/// The member has handled record 0, and still works on record 1, when it loses its partition. It
+/// gets the partition back after `silence` without an accepted heartbeat.
+#[test]
+fn member_may_continue_without_a_commit_only_with_latest_after_a_session_timeout() {
+    let is_allowed = |reset: &str, silence, committed, first_record| {
+        let end = Step::Listed { timestamp: -1, offset: 0 };
+        let mut history = history(STORES, &[], 0..0);
+        history.consumers.consumers[0].settings.insert("auto.offset.reset", reset.to_owned());
+        if reset == "latest" {
+            history.consumers.events[2].step = end;
+        }
+
+        let lookup = Step::LookedUp(committed, history.consumers.events.len());
+        let again =
+            [Released(Release::Lost), Assigned(StartAt::Committed), lookup, returned(first_record)];
+        for step in again {
+            let at = Duration::from_secs(silence);
+            history.consumers.push(at, ConsumerId(0), ("orders", 0), step);
+        }
+        Verdict::of(&history, &[positions::check]).is_empty()
+    };
+
+    assert!(is_allowed("latest", 45, -1, 1));
+    assert!(!is_allowed("latest", 45, -1, 2), "record 1 was not handled");
+    assert!(!is_allowed("latest", 5, -1, 1), "the session has not timed out");
+    assert!(!is_allowed("latest", 45, 0, 1), "the group has a commit");
+    assert!(!is_allowed("earliest", 45, -1, 1), "the policy applies");
+}
+
 #[test]
 fn partition_must_have_one_owner_that_starts_at_the_commit() {
     let found = |steps: &[Step], rival| violation(&history(STORES, steps, rival));

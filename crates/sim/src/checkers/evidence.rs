@@ -1,6 +1,7 @@
 //! [`Evidence`]: the responses that allow a consumer to start at an offset, or to move its position
 //! without a record.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use milena::consumer::StartAt;
@@ -18,6 +19,9 @@ pub(super) struct Evidence<'a> {
     /// The offsets that held nothing to deliver to this consumer.
     passed: Vec<Range<i64>>,
     responses: Vec<(EventId, &'a Step)>,
+    /// Where a member may continue instead of at `latest`, each with the OffsetFetch response that
+    /// has had no commit (behaviour consumer_103).
+    resume_points: Vec<(EventId, i64)>,
 }
 
 impl<'a> Evidence<'a> {
@@ -33,6 +37,23 @@ impl<'a> Evidence<'a> {
             }
             _ => {}
         }
+    }
+
+    pub(super) fn add_resume_points(&mut self, lookup: EventId, offsets: BTreeSet<i64>) {
+        self.resume_points.extend(offsets.into_iter().map(|offset| (lookup, offset)));
+    }
+
+    pub(super) fn resume_points(&self, since: EventId) -> impl Iterator<Item = i64> {
+        let first = self.resume_points.partition_point(|(id, _)| *id < since);
+        self.resume_points[first..].iter().map(|(_, offset)| *offset)
+    }
+
+    /// The ends of leader epochs, to which a truncation may have moved the position.
+    pub(super) fn epoch_ends(&self, since: EventId) -> impl Iterator<Item = i64> {
+        self.since(since).filter_map(|step| match step {
+            Step::EpochEnd(end) if *end >= 0 => Some(*end),
+            _ => None,
+        })
     }
 
     fn since(&self, since: EventId) -> impl Iterator<Item = &'a Step> {
@@ -91,7 +112,7 @@ impl<'a> Evidence<'a> {
                 });
                 let start =
                     |offset: i64| if offset < 0 { self.resets(since) } else { vec![offset] };
-                return committed.flat_map(start).collect();
+                return committed.flat_map(start).chain(self.resume_points(since)).collect();
             }
         };
         offsets.into_iter().filter(|offset| *offset >= 0).collect()

@@ -20,6 +20,9 @@ use crate::history::{
     OFFSETS_TOPIC, Release, Step,
 };
 
+/// The default of session.timeout.ms, which a KIP-848 member always uses.
+const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(45);
+
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut tracks = BTreeMap::new();
     for (id, event) in history.consumers.events.iter().enumerate() {
@@ -110,6 +113,10 @@ impl<'a> Track<'a> {
     /// Follows an event. Returns what is wrong with it.
     fn apply(&mut self, id: EventId, event: &'a ConsumerEvent) -> Option<String> {
         self.evidence.add(id, &event.step);
+        if matches!(event.step, Step::LookedUp(offset, _) if offset < 0) {
+            self.allow_resumption(id, event);
+        }
+
         match event.step {
             Step::Assigned(start) => {
                 self.has_listener = true;
@@ -162,6 +169,60 @@ impl<'a> Track<'a> {
             _ => {}
         }
         None
+    }
+
+    /// Handles an OffsetFetch without a commit. After a session timeout, a member with `latest` may
+    /// then continue where a commit of its previous ownership could have pointed (behaviour
+    /// consumer_103).
+    fn allow_resumption(&mut self, id: EventId, event: &ConsumerEvent) {
+        if self.consumer.offset_reset() != "latest" {
+            return;
+        }
+
+        // One assignment can have several lookups, and the checker takes each for a new ownership.
+        let since = self.ownership.since;
+        let is_repeated_lookup = self.evidence.resume_points(since).next().is_some()
+            && !self.steps(event, since..id).any(|step| matches!(step, Step::Returned(_)));
+        if !is_repeated_lookup && !self.may_have_timed_out(event, since..id) {
+            return;
+        }
+
+        let mut offsets = self.ownership.handled.clone();
+        offsets.extend(self.evidence.resolve(StartAt::Committed, since));
+        offsets.extend(self.seek_targets());
+        offsets.extend(self.evidence.epoch_ends(since));
+        // The next poll declares a record as handled, even if it still waits in an open batch of
+        // the program.
+        if !self.consumer.stores_offsets() {
+            for step in self.steps(event, since..id) {
+                if let Step::Returned(offset) = step {
+                    offsets.insert(offset + 1);
+                }
+            }
+        }
+        self.evidence.add_resume_points(id, offsets);
+    }
+
+    /// Whether the member's session may have timed out in a range of the history, because no
+    /// heartbeat was accepted for a long time.
+    ///
+    /// Half of the session timeout is enough. If the process freezes after it has read a slow
+    /// response from its socket, that response divides the timeout in two, although the driver sees
+    /// it too late.
+    fn may_have_timed_out(&self, of: &ConsumerEvent, ids: std::ops::Range<EventId>) -> bool {
+        let timeout = self.consumer.setting("session.timeout.ms").and_then(|ms| ms.parse().ok());
+        let silence_min = timeout.map_or(DEFAULT_SESSION_TIMEOUT, Duration::from_millis) / 2;
+
+        let mut silent_since = self.consumer.started_at;
+        for (id, event) in self.history.consumers.events[..ids.end].iter().enumerate() {
+            if event.consumer == of.consumer && matches!(event.step, Step::Alive(_)) {
+                if id >= ids.start && event.at >= silent_since + silence_min {
+                    return true;
+                }
+                silent_since = event.at;
+            }
+        }
+        of.at >= silent_since + silence_min
     }
 
     fn assign(&mut self, cursor: Cursor, since: EventId) -> Option<String> {
