@@ -330,7 +330,8 @@ fn broker_faults() -> Vec<World> {
         world(Role::Copy, "freeze", BrokerFault::Freeze).consumer(KIP_848),
         world(Produce, "kill-all", BrokerFault::KillAll).producer(IDEMPOTENT),
         world(Transact, "kill-all", BrokerFault::KillAll),
-        world(Consume, "kill-all", BrokerFault::KillAll),
+        // Three brokers may need longer than the session timeout to start.
+        world(Consume, "kill-all", BrokerFault::KillAll).allow_session_timeout(),
     ]
 }
 

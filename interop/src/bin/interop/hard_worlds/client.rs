@@ -10,6 +10,7 @@ use milena_interop::tools::CompiledClass;
 use milena_interop::{Client, Program};
 use tempfile::NamedTempFile;
 
+use super::programs::REPORT_SESSION_TIMEOUTS;
 use super::world::{Role, World, split_settings};
 
 /// More than the largest record.
@@ -80,6 +81,9 @@ impl ClientKind {
                     .iter()
                     .map(|(key, value)| format!("{client}.{}", self.translate(key, value))),
             );
+        }
+        if self == Self::Milena && world.allows_session_timeout {
+            arguments.push(REPORT_SESSION_TIMEOUTS.to_owned());
         }
         arguments
     }

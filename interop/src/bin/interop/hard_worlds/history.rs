@@ -1,7 +1,7 @@
 //! [`RunHistory`]: what the programs of a run have reported, and the [`Figures`] that follow from
 //! it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use anyhow::{Context as _, Result, bail};
@@ -15,6 +15,8 @@ pub(super) struct Figures {
     pub(super) doubled: usize,
     pub(super) reordered: usize,
     pub(super) phantom: usize,
+    /// Records that were read again after a session timeout, as expected. They are no defect.
+    pub(super) redelivered: usize,
     /// Records with an error.
     pub(super) failed: usize,
     /// Fatal errors, after which the program needed a new client.
@@ -26,6 +28,32 @@ pub(super) struct Figures {
     pub(super) kilobytes: usize,
 }
 
+/// The redeliveries that a session timeout must cause (behaviour consumer_39): each record from the
+/// group's commit to the last one that the member has read, once.
+#[derive(Default)]
+struct ExpectedRedeliveries {
+    /// The numbers of the records that were read, by partition. They ascend with the offsets, which
+    /// begin at 0 and have no gaps.
+    logs: BTreeMap<usize, BTreeSet<usize>>,
+    /// The records that must still be redelivered.
+    due: BTreeSet<usize>,
+    count: usize,
+}
+
+impl ExpectedRedeliveries {
+    fn expect_from(&mut self, partition: usize, committed: usize) {
+        self.due.extend(self.logs.entry(partition).or_default().iter().skip(committed));
+    }
+
+    /// Notes a record that was read. Returns whether it is an expected redelivery.
+    fn note_record(&mut self, partition: usize, number: usize) -> bool {
+        self.logs.entry(partition).or_default().insert(number);
+        let is_expected = self.due.remove(&number);
+        self.count += usize::from(is_expected);
+        is_expected
+    }
+}
+
 #[derive(Default)]
 pub(super) struct RunHistory {
     /// The results of single records, or of transactions.
@@ -33,6 +61,7 @@ pub(super) struct RunHistory {
     /// The numbers of the records that were sent, and have no result yet.
     pub(super) in_flight: BTreeSet<usize>,
     pub(super) reads: ReadHistory<usize>,
+    redeliveries: ExpectedRedeliveries,
     pub(super) failed_records: usize,
     restarts: usize,
     pub(super) first_error: Option<String>,
@@ -59,7 +88,14 @@ impl RunHistory {
             "record" => {
                 let partition = number()?;
                 let number = number()?;
-                self.reads.add_ordered(&format!("{process} {partition}"), number);
+                if !self.redeliveries.note_record(partition, number) {
+                    self.reads.add_ordered(&format!("{process} {partition}"), number);
+                }
+                return Ok(());
+            }
+            "timed-out" => {
+                let partition = number()?;
+                self.redeliveries.expect_from(partition, number()?);
                 return Ok(());
             }
             "ok" => SendStatus::Acknowledged,
@@ -89,14 +125,19 @@ impl RunHistory {
             self.in_flight.iter().map(|&number| (number..number + 1, SendStatus::Optional));
         // Duplicates count in all worlds, because we compare them with those of the other client
         // even where the settings allow them.
-        let report = self
+        let mut report = self
             .reads
             .check(self.results.iter().cloned().chain(in_flight), DeliverySemantics::ExactlyOnce);
+        report.redelivered = self.redeliveries.count;
+        // A member that starts after the group's commit has skipped these records.
+        report.lost.extend(&self.redeliveries.due);
+
         let figures = Figures {
             lost: report.lost.len(),
             doubled: report.doubled.len(),
             reordered: report.reordered.len(),
             phantom: report.phantom.len(),
+            redelivered: report.redelivered,
             failed: self.failed_records,
             restarts: self.restarts,
             ..Figures::default()
@@ -139,6 +180,22 @@ mod tests {
         ];
         for (processes, expected) in cases {
             assert_eq!(figures(&processes), expected, "{processes:?}");
+        }
+    }
+
+    #[test]
+    fn session_timeout_explains_exactly_the_uncommitted_records_of_its_partition() {
+        let before = "ok 0 4, record 0 0, record 1 1, record 0 2, record 0 3, timed-out 0 1";
+        let expected = || Figures { redelivered: 2, ..Figures::default() };
+        let cases = [
+            ("record 0 2, record 0 3", expected()),
+            ("record 0 0, record 0 2, record 0 3", Figures { doubled: 1, ..expected() }),
+            ("record 0 2, record 0 3, record 0 3", Figures { doubled: 1, ..expected() }),
+            ("record 0 2, record 0 3, record 1 1", Figures { doubled: 1, ..expected() }),
+            ("record 0 3", Figures { lost: 1, redelivered: 1, ..expected() }),
+        ];
+        for (after, expected) in cases {
+            assert_eq!(figures(&[&format!("{before}, {after}")]), expected, "{after}");
         }
     }
 }

@@ -250,6 +250,7 @@ fn describe(figures: &Figures) -> String {
         (doubled, "doubled"),
         (reordered, "reordered"),
         (phantom, "phantom"),
+        (figures.redelivered, "redelivered after a session timeout"),
         (failed, "failed"),
         (restarts, "fatal"),
         (stalled, "stall"),

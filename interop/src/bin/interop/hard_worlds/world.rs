@@ -19,6 +19,9 @@ pub(super) struct World {
     pub(super) link: Link,
     pub(super) quota: Option<(&'static str, f64)>,
     pub(super) cluster_kind: ClusterKind,
+    /// Whether the only member of a classic group may lose its partitions by the session timeout.
+    /// Milena's member must then read its uncommitted records again (behaviour consumer_39).
+    pub(super) allows_session_timeout: bool,
     /// They follow the start of process 0. After the last step, all work must end.
     pub(super) steps: Vec<Step>,
 }
@@ -142,6 +145,7 @@ impl World {
             link: Link::default(),
             quota: None,
             cluster_kind: ClusterKind::OneBroker,
+            allows_session_timeout: false,
             steps: Vec::new(),
         }
     }
@@ -176,6 +180,10 @@ impl World {
 
     pub(super) fn cluster_kind(self, cluster_kind: ClusterKind) -> Self {
         Self { cluster_kind, ..self }
+    }
+
+    pub(super) fn allow_session_timeout(self) -> Self {
+        Self { allows_session_timeout: true, ..self }
     }
 
     /// Appends steps.

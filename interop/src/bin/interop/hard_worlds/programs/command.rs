@@ -11,6 +11,10 @@ use anyhow::{Context as _, Result, bail};
 /// For the calls that need a timeout.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The argument that makes Milena's member report the partitions that return after a session
+/// timeout.
+pub(crate) const REPORT_SESSION_TIMEOUTS: &str = "report-session-timeouts";
+
 pub(super) struct Arguments<'a> {
     pub(super) role: &'a str,
     pub(super) topic: &'a str,
@@ -31,6 +35,10 @@ impl<'a> Arguments<'a> {
         self.settings
             .iter()
             .filter_map(move |setting| setting.strip_prefix(prefix)?.split_once('='))
+    }
+
+    pub(super) fn reports_session_timeouts(&self) -> bool {
+        self.settings.contains(&REPORT_SESSION_TIMEOUTS)
     }
 
     pub(super) fn commits_manually(&self) -> bool {

@@ -15,6 +15,10 @@
 //!
 //! `RESULT` is `ok`, `failed` (maybe written), `refused` (not written) or `aborted` (as the input
 //! has asked).
+//!
+//! With the argument [`REPORT_SESSION_TIMEOUTS`], Milena's `consume` also prints
+//! `timed-out PARTITION OFFSET` when it gets a partition back that it has lost by the session
+//! timeout. `OFFSET` is the group's commit.
 
 mod command;
 mod drop_in;
@@ -23,7 +27,7 @@ mod native;
 use anyhow::{Result, bail};
 
 use self::command::Arguments;
-pub(crate) use self::command::SendCommand;
+pub(crate) use self::command::{REPORT_SESSION_TIMEOUTS, SendCommand};
 
 /// `client` is `milena` or `drop-in`.
 pub(crate) fn run(client: &str, arguments: &[&str]) -> Result<()> {

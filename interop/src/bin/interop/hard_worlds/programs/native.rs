@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use milena::consumer::{GroupControl, RebalanceListener};
 use milena::producer::{TransactSession, Transaction, TransactionOutcome};
-use milena::{Delivery, ErrorKind, GroupConsumer, Producer, Record, TransactionalProducer};
+use milena::{
+    Delivery, ErrorKind, GroupConsumer, Producer, Record, TopicPartition, TransactionalProducer,
+};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
@@ -144,8 +147,50 @@ async fn send_all(
     Ok(deliveries)
 }
 
+/// Prints where the partitions must continue that the member has lost by the session timeout.
+#[derive(Default)]
+struct SessionTimeoutReporter {
+    timed_out: Vec<TopicPartition>,
+}
+
+impl RebalanceListener for SessionTimeoutReporter {
+    async fn assigned(
+        &mut self,
+        control: &GroupControl,
+        _: &[TopicPartition],
+    ) -> milena::Result<()> {
+        if self.timed_out.is_empty() {
+            return Ok(());
+        }
+
+        let committed = control.committed(self.timed_out.clone()).await?;
+        for partition in self.timed_out.drain(..) {
+            let offset = committed.get(&partition).copied().unwrap_or(0);
+            println!("timed-out {} {offset}", partition.partition);
+        }
+        Ok(())
+    }
+
+    async fn lost(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
+        // A member that was expelled, or has left its group, no longer has its id. The records that
+        // it reads again count as doubled.
+        if !control.group_metadata().member_id.is_empty() {
+            self.timed_out = partitions.to_vec();
+        }
+        Ok(())
+    }
+}
+
 fn subscribe(arguments: &Arguments<'_>) -> Result<GroupConsumer> {
-    let mut consumer = GroupConsumer::from_properties(arguments.settings("consumer.")).build()?;
+    let mut builder = GroupConsumer::from_properties(arguments.settings("consumer."));
+    if arguments.reports_session_timeouts() {
+        builder = builder.rebalance_listener(SessionTimeoutReporter::default());
+    }
+    let mut consumer = builder.build()?;
     consumer.subscribe([arguments.topic])?;
     println!("ready");
     Ok(consumer)
