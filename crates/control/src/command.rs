@@ -33,6 +33,7 @@ pub enum Command {
         #[arg(long, value_name = "N")]
         seed: Option<u64>,
         /// The maximum duration of the fault, in milliseconds or with a unit
+        #[arg(help = "The maximum duration of the fault, such as 10s", long_help)]
         #[arg(long = "hold", value_name = "TIME", value_parser = parse_millis)]
         hold_ms: Option<u64>,
         /// How long to wait for the client, before and after the fault [default: 90s]
@@ -49,10 +50,15 @@ pub enum Command {
         #[serde(default)]
         expect_keys: Vec<String>,
         /// Fail if a record was written twice
+        ///
+        /// Reprocessed output is seen only with --expect-keys.
         #[arg(long)]
         #[serde(default)]
         exactly_once: bool,
         /// Fail if a client stalls for longer than this, in milliseconds or with a unit
+        ///
+        /// Only pauses that end count, so a consumer that hangs for good passes.
+        #[arg(help = "Fail if a client stalls for longer than this, such as 10s", long_help)]
         #[arg(long = "max-stall", value_name = "TIME", value_parser = parse_millis)]
         max_stall_ms: Option<u64>,
     },
@@ -167,6 +173,7 @@ pub enum Command {
         api: String,
         /// error=NAME, delay=MS, lose-request, lose-response, disconnect or
         /// disconnect-after-handling
+        #[arg(help = "What to do, such as error=NAME, delay=MS or lose-response", long_help)]
         #[arg(value_parser = action)]
         action: String,
         /// Only requests of the client with this client.id
@@ -185,6 +192,7 @@ pub enum Command {
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         times: Option<u64>,
         /// Also intercept requests between brokers, such as the fetches of followers
+        #[arg(help = "Also intercept requests between brokers", long_help)]
         #[arg(long)]
         #[serde(default)]
         include_inter_broker: bool,
@@ -299,7 +307,8 @@ pub enum Command {
         group: String,
         /// Until it has this number of members.
         members: Option<usize>,
-        /// Until it has committed all records.
+        /// Until it has committed all records. Without `members`, that also holds for a group whose
+        /// members have died.
         #[serde(default)]
         caught_up: bool,
         /// The longest wait.

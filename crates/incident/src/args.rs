@@ -47,21 +47,26 @@ pub struct IncidentArgs {
     /// With -b: the shell command that makes the host of one broker fail
     #[arg(long, value_name = "COMMAND")]
     pub fault: Option<String>,
-    /// With -b: the shell command that repairs the host. It runs at the end, even after Ctrl-C
+    /// With -b: the shell command that repairs the host.
+    ///
+    /// It runs at the end, even after Ctrl-C
     #[arg(long, value_name = "COMMAND", requires = "fault")]
     pub(crate) heal: Option<String>,
     /// When the host dies [default: after a tenth of the duration]
     #[arg(long, value_name = "TIME", value_parser = time)]
     fault_at: Option<Duration>,
     /// How long both producers send, such as 50s, 1500ms or 10m
+    #[arg(help = "How long both producers send", long_help)]
     #[arg(long, value_name = "TIME", default_value = "50s", value_parser = time)]
     pub duration: Duration,
     /// The old producer's topic.metadata.refresh.interval.ms (Kafka: 10m), or `never`
+    #[arg(help = "The old producer's refresh interval, or `never`", long_help)]
     #[arg(long, value_name = "TIME", default_value = "4s", value_parser = interval)]
     pub(crate) interval: Interval,
     /// The old producer's request.timeout.ms (Kafka: 10s). A different value also changes the
     /// session timeout of the embedded cluster (6s) and Milena's request.timeout.ms (30s) in
     /// proportion
+    #[arg(help = "The old producer's request.timeout.ms", long_help)]
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
     pub(crate) request_timeout: Duration,
     /// The records per second of each producer
@@ -75,9 +80,12 @@ pub struct IncidentArgs {
     /// The random seed for the order in which the old producer asks the brokers. With the defaults,
     /// some refreshes ask the dead host first and some do not. In the real incident it was one in
     /// three
+    #[arg(help = "The seed for the order in which brokers are asked", long_help)]
     #[arg(long, value_name = "N", default_value_t = 14)]
     pub(crate) seed: u64,
-    /// The topic. An existing topic is used unchanged
+    /// The topic.
+    ///
+    /// An existing topic is used unchanged
     #[arg(short, long, default_value = "milena-incident")]
     pub(crate) topic: String,
     /// The file for the plot

@@ -54,23 +54,29 @@ pub(crate) struct AclArgs {
     #[arg(long)]
     pub(crate) prefixed: bool,
     /// A principal that may perform the operations, or User:* for all. May be repeated
+    #[arg(help = "A principal that may perform the operations", long_help)]
     #[arg(long, value_name = "User:NAME", value_parser = principal)]
     pub(crate) allow_principal: Vec<String>,
     /// A principal that must not perform the operations, whatever other ACLs allow. May be repeated
+    #[arg(help = "A principal that must not perform the operations", long_help)]
     #[arg(long, value_name = "User:NAME", value_parser = principal)]
     pub(crate) deny_principal: Vec<String>,
     /// Only for clients with this IP address or in this CIDR block. May be repeated
+    #[arg(help = "Only for clients with this IP address or CIDR block", long_help)]
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) host: Vec<String>,
     /// For example all, read, write, create, delete, alter, describe, describe-configs,
     /// alter-configs
+    #[arg(help = "The operations, such as read, write or all", long_help)]
     #[arg(long, value_name = "OPERATION,…", value_delimiter = ',', value_parser = operation)]
     pub(crate) operation: Vec<AclOperation>,
     /// The operations of a producer: write, describe and create for topics; write and describe for
     /// transactional ids
+    #[arg(help = "The operations of a producer", long_help)]
     #[arg(long, requires = "topic")]
     pub(crate) producer: bool,
     /// The operations of a consumer: read and describe for topics; read for groups
+    #[arg(help = "The operations of a consumer", long_help)]
     #[arg(long, requires_all = ["topic", "group"])]
     pub(crate) consumer: bool,
     #[command(flatten)]

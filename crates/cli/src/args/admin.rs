@@ -56,7 +56,9 @@ pub(crate) enum ConfigsCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct ConfigResources {
-    /// A topic. This option and those for the other resources may be repeated
+    /// A topic.
+    ///
+    /// This option and those for the other resources may be repeated
     #[arg(short, long)]
     topic: Vec<String>,
     /// A broker
@@ -94,7 +96,9 @@ impl ConfigResources {
 pub(crate) struct AlterConfigsArgs {
     #[command(flatten)]
     pub(crate) resources: ConfigResources,
-    /// The values to set. A value can refer to a secret: ${env:NAME} or ${file:PATH}
+    /// The values to set.
+    ///
+    /// A value can refer to a secret: ${env:NAME} or ${file:PATH}
     #[arg(value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) set: Vec<Property>,
     /// Reset a setting to its default
@@ -136,6 +140,7 @@ pub(crate) struct AlterTopicArgs {
     pub(crate) topic: TopicName,
     /// The new number of partitions. It can only be increased, and doing so changes which partition
     /// each key goes to
+    #[arg(help = "The new number of partitions. It changes where keys go", long_help)]
     #[arg(short, long, value_name = "N")]
     pub(crate) partitions: Option<i32>,
     /// A topic setting. May be repeated
@@ -162,6 +167,7 @@ pub(crate) struct ReassignArgs {
     pub(crate) topic: Vec<TopicSelector>,
     /// Spread the replicas evenly over these brokers, with few moves. The replicas of a partition
     /// go to different racks
+    #[arg(help = "Spread the replicas evenly over these brokers", long_help)]
     #[arg(long, value_name = "ID,…", value_delimiter = ',', requires = "topic")]
     pub(crate) brokers: Vec<i32>,
     /// Change the number of replicas
@@ -174,13 +180,16 @@ pub(crate) struct ReassignArgs {
     )]
     pub(crate) replication_factor: Option<u16>,
     /// The replicas of each partition, in the JSON format of kafka-reassign-partitions
+    #[arg(help = "A file in the format of kafka-reassign-partitions", long_help)]
     #[arg(long, conflicts_with_all = ["topic", "cancel"])]
     pub(crate) file: Option<PathBuf>,
     /// Cancel the reassignments of the topics given with -t, or all reassignments
+    #[arg(help = "Cancel the reassignments of the given topics, or all", long_help)]
     #[arg(long)]
     pub(crate) cancel: bool,
     /// Limit the replication traffic of each broker to this many bytes per second, until the
     /// partitions have moved
+    #[arg(help = "Limit each broker's replication, in bytes per second", long_help)]
     #[arg(
         long,
         value_name = "BYTES",
@@ -207,7 +216,9 @@ pub(crate) struct FeaturesArgs {
     /// Raise a level. May be repeated
     #[arg(long, value_name = "FEATURE=LEVEL", value_parser = feature_level)]
     pub(crate) upgrade: Vec<(String, i16)>,
-    /// Lower a level, if that loses no metadata. Level 0 turns the feature off
+    /// Lower a level, if that loses no metadata.
+    ///
+    /// Level 0 turns the feature off
     #[arg(long, value_name = "FEATURE=LEVEL", value_parser = feature_level)]
     pub(crate) downgrade: Vec<(String, i16)>,
     /// Only validate the change, without applying it
@@ -248,6 +259,7 @@ pub(crate) enum TransactionsCommand {
         #[arg(long)]
         state: Vec<String>,
         /// Only transactions that have been running for longer than this, such as 5m
+        #[arg(help = "Only transactions older than this, such as 5m", long_help)]
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         older_than: Option<i64>,
         /// Only ids that match this regular expression
@@ -264,6 +276,7 @@ pub(crate) enum TransactionsCommand {
     FindHanging {
         /// Report only transactions that have written nothing for this long. Use the brokers'
         /// transaction.max.timeout.ms
+        #[arg(help = "Only transactions idle for this long", long_help)]
         #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "15m")]
         max_transaction_timeout: i64,
         #[command(flatten)]
@@ -299,6 +312,7 @@ pub(crate) struct TransactionalIds {
 #[derive(Debug, Args)]
 pub(crate) struct ProducersArgs {
     /// A topic, or some of its partitions. May be repeated [default: all topics]
+    #[arg(help = "A topic, or some of its partitions [default: all]", long_help)]
     #[arg(short, long, value_name = "TOPIC[:N,…]")]
     pub(crate) topic: Vec<TopicSelector>,
     /// Ask the replicas on this broker instead of the leaders

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use milena_check::{CheckArgs, ComparisonArgs};
 
+use super::help::MORE_IN_LONG_HELP;
 use super::property::{SettingParser, setting};
 use crate::settings::Property;
 
@@ -48,13 +49,14 @@ Exit codes: 0 passed; 1 a result differed, records were lost, or the program sto
 // No option `requires` another one, because that one may be in the file. The check validates such
 // combinations.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = MORE_IN_LONG_HELP, after_long_help = EXAMPLES)]
 pub(crate) struct CheckCommand {
     /// The service in milena.toml to check [default: all of them]
     #[arg(value_name = "SERVICE")]
     pub(crate) service: Option<String>,
-    /// Read this file instead of milena.toml. Its paths are relative to its directory, in which the
-    /// commands run too
+    /// Read this file instead of milena.toml.
+    ///
+    /// Its paths are relative to its directory, in which the commands run too
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
     /// The other options as the user has written them.
@@ -64,9 +66,12 @@ pub(crate) struct CheckCommand {
     pub(crate) args: CheckArgs,
     /// A setting of the topics that the check creates, such as min.insync.replicas=1. May be
     /// repeated
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) topic_configs: Vec<Property>,
-    /// A broker setting with its Kafka name. May be repeated
+    /// A broker setting with its Kafka name.
+    ///
+    /// May be repeated
     #[arg(
         short = 'X',
         long = "property",

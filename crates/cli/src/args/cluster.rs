@@ -21,22 +21,27 @@ Programs can send the same commands, and more, to `milena broker --stdio`. See \
 ///
 /// The command controls the cluster on the data directory (--data).
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_long_help = EXAMPLES)]
 pub(crate) struct ClusterArgs {
     #[command(subcommand)]
     pub(crate) command: Command,
     /// The maximum time for the command in milliseconds, or with a unit: 200ms, 2s [default: 30s;
     /// `play` has no limit]
+    #[arg(help = "The maximum time for the command, such as 2s", long_help)]
     #[arg(long, global = true, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) timeout: Option<u64>,
     /// End the fault after this time, in milliseconds or with a unit such as 2s. A killed broker
     /// restarts, and a paused one resumes
+    #[arg(help = "End the fault after this time, such as 2s", long_help)]
     #[arg(long = "for", global = true, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) duration: Option<u64>,
-    /// Print JSON. `status` prints one object for each broker
+    /// Print JSON.
+    ///
+    /// `status` prints one object for each broker
     #[arg(long, global = true)]
     pub(crate) json: bool,
     /// With `report`: also write the report and its timeline to this file
+    #[arg(help = "With `report`: also write the report to this file", long_help)]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
 }

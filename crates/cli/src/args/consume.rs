@@ -4,6 +4,7 @@ use milena::consumer::StartAt;
 
 use super::Properties;
 use super::groups::{datetime, duration, refuse_zone_name};
+use super::help::MORE_IN_LONG_HELP;
 use super::schemas::RecordSchemas;
 use crate::output::Format;
 
@@ -48,15 +49,19 @@ Format tokens, the same as in kcat:
 /// nothing with enable.auto.commit=false. -v prints its assignments to standard error.
 ///
 /// In a group, a record counts as done once it is printed, even if the next command in the pipe
-/// never finishes it. So use -c instead of a pipe to `head`. A slow reader is no problem, but
-/// records can repeat if it takes nothing from the pipe for max.poll.interval.ms (5 minutes), or if
-/// the broker of a share group renews no locks.
+/// never finishes it. So use -c instead of a pipe to `head`. Records can repeat if the reader
+/// takes nothing from the pipe for max.poll.interval.ms (5 minutes), or if the broker of a share
+/// group renews no locks.
+///
+/// In a share group, each stop costs the records that are fetched but not printed a delivery
+/// attempt, and by default the group gives a record up after five. So use -X max.poll.records=1 if
+/// the reader is slow. The command warns when it releases a record for the fourth time or more.
 ///
 /// With a schema registry or a schema file, keys and values that have a schema are printed as JSON.
 /// A record that cannot be decoded is printed unchanged and reported, and the exit code is 1. While
 /// the registry is down, the command waits instead of skipping the record.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = MORE_IN_LONG_HELP, after_long_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
     /// The topics
     #[arg(
@@ -77,14 +82,17 @@ pub(crate) struct ConsumeArgs {
     topic: Vec<String>,
     /// Subscribe to all topics whose whole name matches this regular expression, including topics
     /// created later. Requires a group
+    #[arg(help = "Subscribe to all matching topics. Requires a group", long_help)]
     #[arg(long, alias = "include", value_name = "REGEX", conflicts_with_all = ["topics", "topic"])]
     pub(crate) pattern: Option<String>,
     /// Join this consumer group [default: group.id of -X or -F]. -g '' joins no group
+    #[arg(help = "Join this consumer group", long_help)]
     #[arg(short, long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
     /// Join this share group: read the topics as a queue, and accept each printed record. A new
     /// share group starts at the end; -o beginning changes its share.auto.offset.reset. For a bulk
     /// read by a fast reader, -X share.acquire.mode=batch_optimized is two to three times as fast
+    #[arg(help = "Join this share group, and read the topics as a queue", long_help)]
     #[arg(
         long,
         value_name = "GROUP",
@@ -97,6 +105,7 @@ pub(crate) struct ConsumeArgs {
     /// committed offset, and an offset that is out of range falls back to the default. However,
     /// beginning and end also apply if the committed offset is out of range, so -o end then skips
     /// the remaining records [default: beginning; in a group auto.offset.reset, if it is set]
+    #[arg(help = "Where to start: beginning, end, an offset, -N or @TIME", long_help)]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     #[arg(default_value_if("from_beginning", "true", "beginning"))]
     pub(crate) offset: Option<StartAt>,
@@ -105,6 +114,7 @@ pub(crate) struct ConsumeArgs {
     from_beginning: bool,
     /// Like -e, but stop each partition before this offset, or before its first record at or after
     /// this time. Accepts the same values as -o
+    #[arg(help = "Stop each partition before this offset or time", long_help)]
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     pub(crate) until: Option<StartAt>,
     /// Read only these partitions
@@ -122,13 +132,17 @@ pub(crate) struct ConsumeArgs {
     /// Exit after the last record that existed when the command started. In a group, exit at the
     /// end of the assigned partitions. Several members can all exit while a partition is moving
     /// between them, and leave its records for the next run
+    #[arg(help = "Exit after the last record that existed at the start", long_help)]
     #[arg(short, long)]
     exit_at_end: bool,
     /// How to print a record [default: the value and a newline]
+    #[arg(help = r"How to print a record, such as '%p@%o %k: %s\n'", long_help)]
     #[arg(short, long, value_name = "FORMAT", conflicts_with = "json")]
     pub(crate) format: Option<String>,
-    /// Print null keys and values as TEXT. Without this option they are printed as nothing, like
-    /// empty ones. -Z without TEXT prints NULL
+    /// Print null keys and values as TEXT.
+    ///
+    /// Without this option they are printed as nothing, like empty ones. -Z without TEXT prints
+    /// NULL
     #[arg(
         short = 'Z',
         long = "null",
@@ -143,6 +157,7 @@ pub(crate) struct ConsumeArgs {
     /// payload. A key or payload that is not UTF-8 is encoded as base64, and "key_encoding" or
     /// "payload_encoding" says so. If it has a schema, it is decoded to JSON and has the encoding
     /// "json"
+    #[arg(help = "Print each record as one line of JSON", long_help)]
     #[arg(short = 'J', long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -151,6 +166,7 @@ pub(crate) struct ConsumeArgs {
     pub(crate) schemas: RecordSchemas,
     /// How long to wait for a registry that is down, before the command fails [default: 60s; in a
     /// share group 24h, because each restart uses up a delivery attempt]
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Schemas")]
     pub(crate) registry_wait: Option<i64>,
 }

@@ -20,10 +20,14 @@ command line or setting.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct DoctorArgs {
-    /// A topic that the client uses. Problems of other topics are then only advice. May be repeated
+    /// A topic that the client uses.
+    ///
+    /// Problems of other topics are then only advice. May be repeated
     #[arg(short, long = "topic", value_name = "TOPIC", value_delimiter = ',')]
     pub(crate) topics: Vec<String>,
-    /// A group that the client joins, instead of its group.id. May be repeated
+    /// A group that the client joins, instead of its group.id.
+    ///
+    /// May be repeated
     #[arg(short, long = "group", value_name = "GROUP")]
     pub(crate) groups: Vec<String>,
     /// Print the report as one JSON object

@@ -114,9 +114,11 @@ pub(crate) struct ResetOptions {
     to_offset: Option<i64>,
     /// Reset to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, in UTC unless you
     /// add a UTC offset
+    #[arg(help = "Reset to this time, such as 2026-03-01T08:00:00 (UTC)", long_help)]
     #[arg(long, value_name = "TIME", value_parser = datetime)]
     to_datetime: Option<i64>,
     /// Reset to the first record that is at most this old: PnDTnHnMnS, or for example 90m
+    #[arg(help = "Reset to this long ago, such as 90m", long_help)]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     by_duration: Option<i64>,
     /// Move forward by N offsets, or back if N is negative
@@ -130,6 +132,7 @@ pub(crate) struct DeleteGroupsArgs {
     #[command(flatten)]
     pub(crate) names: GroupNames,
     /// Delete only the offsets of this topic, or of some of its partitions. May be repeated
+    #[arg(help = "Delete only the offsets of this topic or these partitions", long_help)]
     #[arg(short, long = "topic", value_name = "TOPIC[:N,…]")]
     pub(crate) topics: Vec<TopicSelector>,
     #[command(flatten)]

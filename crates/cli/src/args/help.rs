@@ -1,9 +1,15 @@
-//! Fits the examples of the help into a narrow terminal.
+//! The layout of the help.
 //!
-//! clap wraps each line by itself. That would mix the two columns of a table, and break a command
-//! so that it cannot be pasted.
+//! `-h` is a summary with one line for each option, while `--help` and the man pages have all the
+//! text. That line is the first paragraph of the option's doc comment, unless the option has
+//! `#[arg(help = "…", long_help)]`. A rare option has `#[arg(hide_short_help = true, long_help)]`.
+//! In both forms, `long_help` keeps the doc comment in `--help` and in the man page.
 
 use clap::Command;
+use clap::builder::StyledStr;
+
+/// The last line of `-h` for a command that has too much to show there.
+pub(super) const MORE_IN_LONG_HELP: &str = "`--help` has all options, their details, and examples.";
 
 /// The width of the narrowest usual terminal.
 const WIDTH: usize = 80;
@@ -11,15 +17,23 @@ const ROW_INDENT: &str = "  ";
 const CONTINUATION_INDENT: &str = "    ";
 const EXPLANATION_INDENT: &str = "        ";
 
-/// Lays out the text after the options, for this command and all its subcommands.
-pub(super) fn fit_examples(command: Command) -> Command {
-    let command = match command.get_after_help().map(ToString::to_string) {
-        Some(text) => {
-            command.after_help(text.split("\n\n").map(block).collect::<Vec<_>>().join("\n\n"))
-        }
-        None => command,
-    };
+/// Fits the text after the options into a narrow terminal, for this command and all its
+/// subcommands.
+///
+/// clap wraps each line by itself. That would mix the two columns of a table, and break a command
+/// so that it cannot be pasted.
+pub(super) fn fit_examples(mut command: Command) -> Command {
+    if let Some(text) = command.get_after_help().map(fit_text) {
+        command = command.after_help(text);
+    }
+    if let Some(text) = command.get_after_long_help().map(fit_text) {
+        command = command.after_long_help(text);
+    }
     command.mut_subcommands(fit_examples)
+}
+
+fn fit_text(text: &StyledStr) -> String {
+    text.to_string().split("\n\n").map(block).collect::<Vec<_>>().join("\n\n")
 }
 
 /// Joins the lines of a paragraph, for clap to wrap. In a table that is too wide, moves each
@@ -85,7 +99,8 @@ mod tests {
         for line in help.lines().filter(|line| !line.starts_with("Usage: ")) {
             assert!(line.chars().count() <= WIDTH, "{}: {line}", command.get_name());
         }
-        let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let after = command.get_after_long_help().or(command.get_after_help());
+        let after = after.map(ToString::to_string).unwrap_or_default();
         for example in after.lines().filter(|line| line.starts_with("  milena ")) {
             assert!(help.contains(example), "clap has broken the example {example}");
         }
@@ -97,6 +112,58 @@ mod tests {
         let mut command = fit_examples(Cli::command()).term_width(WIDTH);
         command.build();
         check_help(&mut command);
+    }
+
+    /// Adds what is wrong with `-h` of this command and its subcommands to `faults`.
+    fn check_short_help(command: &mut Command, faults: &mut Vec<String>) {
+        const MAX_LINES: usize = 62;
+        const SECTIONS_WITHOUT_OPTIONS: [&str; 2] = ["Usage:", "Commands:"];
+
+        let name = command.get_bin_name().unwrap_or("milena").to_owned();
+        let help = command.render_help().to_string();
+        if help.lines().count() > MAX_LINES {
+            faults.push(format!("{name}: {} lines", help.lines().count()));
+        }
+        if !help.contains("'--help'") {
+            faults.push(format!("{name}: no pointer to --help"));
+        }
+
+        // clap indents the name of an option by at most six spaces, and a continuation by more.
+        let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let sections = help.split("\n\n").filter(|section| !after.contains(section.trim_end()));
+        for section in sections {
+            if SECTIONS_WITHOUT_OPTIONS.iter().any(|heading| section.starts_with(heading)) {
+                continue;
+            }
+            for line in section.lines().filter(|line| line.starts_with("       ")) {
+                faults.push(format!("{name}: an option needs another line for `{}`", line.trim()));
+            }
+        }
+
+        for arg in command.get_arguments() {
+            if arg.is_hide_short_help_set() && arg.get_long_help().is_none() {
+                faults.push(format!("{name}: the man page has no text for {arg}"));
+            }
+        }
+
+        for subcommand in command.get_subcommands_mut() {
+            if !subcommand.is_hide_set() && subcommand.get_name() != "help" {
+                check_short_help(subcommand, faults);
+            }
+        }
+    }
+
+    #[test]
+    fn short_help_has_one_line_for_each_option_and_fits_on_a_screen() {
+        let mut command = fit_examples(Cli::command())
+            .term_width(100)
+            // Otherwise the length of that line depends on the environment of the test.
+            .mut_arg("data", |arg| arg.hide_env_values(true));
+        command.build();
+
+        let mut faults = Vec::new();
+        check_short_help(&mut command, &mut faults);
+        assert!(faults.is_empty(), "{}", faults.join("\n"));
     }
 
     #[test]

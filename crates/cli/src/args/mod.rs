@@ -67,13 +67,15 @@ const EXAMPLES: &str = "Examples:
 Exit codes: 0 success; 1 failure, with the reason on standard error; 2 invalid command line; 130 interrupted before all records
 were produced.";
 
-/// Apache Kafka's producer, consumer and broker in one command.
+/// A Kafka client for Rust, an embedded Kafka cluster for tests in any language, and a command-line
+/// tool for any cluster.
 ///
 /// Without a bootstrap list (-b) every command uses an embedded broker with its own data directory
 /// (--data). If a broker already runs there, the command uses it. Otherwise it starts a broker,
 /// which runs until the command exits.
 #[derive(Debug, Parser)]
-#[command(name = "milena", version, after_help = EXAMPLES, max_term_width = 120)]
+#[command(name = "milena", version, max_term_width = 120)]
+#[command(after_help = "`milena --help` has examples.", after_long_help = EXAMPLES)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -202,6 +204,7 @@ fn setting_keys(matches: &ArgMatches) -> Vec<String> {
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct Global {
     /// The bootstrap servers of an existing cluster. The default port is 9092
+    #[arg(help = "The brokers of an existing cluster", long_help)]
     #[arg(
         short,
         long,
@@ -221,6 +224,7 @@ pub(crate) struct Global {
     /// override it. Settings that belong to another kind of client are ignored. A file without
     /// bootstrap.servers needs -b, or --data for the embedded broker. A value can refer to a
     /// secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
+    #[arg(help = "The properties file of a Java client", long_help)]
     #[arg(short = 'F', long, alias = "command-config", global = true, value_name = "FILE")]
     pub(crate) config_file: Option<PathBuf>,
     /// The content of `config_file`.
@@ -231,6 +235,7 @@ pub(crate) struct Global {
     client_setting_keys: Vec<String>,
     /// The data directory of the embedded broker. It is not used if -b or -F specifies the brokers.
     /// The option overrides MILENA_BOOTSTRAP
+    #[arg(help = "Embedded broker's data", long_help)]
     #[arg(
         long,
         global = true,
@@ -242,7 +247,9 @@ pub(crate) struct Global {
     /// Whether `data` is from the command line. Only then does it override log.dirs of a broker.
     #[arg(skip)]
     pub(crate) is_data_explicit: bool,
-    /// Log more to standard error. For details set RUST_LOG, for example RUST_LOG=milena=debug
+    /// Log more to standard error.
+    ///
+    /// For details set RUST_LOG, for example RUST_LOG=milena=debug
     #[arg(short, long, global = true)]
     pub(crate) verbose: bool,
 }

@@ -4,6 +4,7 @@ use std::str::FromStr;
 use clap::{Args, ValueEnum};
 
 use super::Properties;
+use super::help::MORE_IN_LONG_HELP;
 use super::schemas::{RecordSchemas, RecordSubjects};
 use crate::input::{KeyRule, LineFormat};
 use crate::output::unescape;
@@ -45,10 +46,11 @@ Examples:
 /// field. If you give both a registry and a file, the file is registered first, unless
 /// auto.register.schemas=false.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES, override_usage = USAGE)]
+#[command(after_help = MORE_IN_LONG_HELP, after_long_help = EXAMPLES, override_usage = USAGE)]
 pub(crate) struct ProduceArgs {
-    /// The topic. It is created if the cluster creates topics automatically, like the embedded
-    /// broker
+    /// The topic.
+    ///
+    /// It is created if the cluster creates topics automatically, like the embedded broker
     // With -t, this is the file.
     #[arg(value_name = "TOPIC", required_unless_present = "topic")]
     first_operand: Option<PathBuf>,
@@ -58,18 +60,21 @@ pub(crate) struct ProduceArgs {
     /// Same as TOPIC without -t
     #[arg(short, long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Split each line into key and value at the first SEP. Escapes such as \t and \xNN are
-    /// supported. A line without SEP becomes a value without a key
+    /// Split each line into key and value at the first SEP.
+    ///
+    /// Escapes such as \t and \xNN are supported. A line without SEP becomes a value without a key
     #[arg(short = 'K', long, value_name = "SEP", value_parser = separator, conflicts_with = "json_key")]
     key_separator: Option<Separator>,
     /// Treat each line as a JSON object, and use this top-level field as the key. A string is used
     /// without its quotes, a number or boolean as written, and null means no key. A line without
     /// the field ends the command with an error that names the line. Earlier lines are still
     /// produced
+    #[arg(help = "Use this field of each JSON line as the key", long_help)]
     #[arg(long, value_name = "FIELD")]
     json_key: Option<String>,
     /// Send null instead of an empty key or value, like kcat. With =TEXT: send null instead of
     /// TEXT, and keep empty ones
+    #[arg(help = "Send null instead of an empty key or value, or of TEXT", long_help)]
     #[arg(
         short = 'Z',
         long,
@@ -83,18 +88,22 @@ pub(crate) struct ProduceArgs {
     /// payload, headers, timestamp and partition are kept. A record without a timestamp (`ts` -1)
     /// gets the current time. A record with a header key that is not UTF-8 fails. Note that the
     /// topic's retention uses the timestamps of the records
+    #[arg(help = "Read whole records, as `milena consume --json` prints them", long_help)]
     #[arg(short = 'J', long, conflicts_with_all = ["key_separator", "json_key", "null"])]
     json: bool,
     /// Add a header to every record, after its own headers. May be repeated; order and duplicates
     /// are kept. Without `=` the header value is null
+    #[arg(help = "Add a header to every record", long_help)]
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE")]
     pub(crate) headers: Vec<HeaderArg>,
     /// Compress batches (same as -X compression.type=CODEC)
+    #[arg(help = "Compress batches", long_help)]
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<Codec>,
-    /// Send all records to this partition. By default the key selects the partition, and records
-    /// without a key are spread according to the brokers' load. Use `any` with --json to ignore the
-    /// partitions in the input
+    /// Send all records to this partition.
+    ///
+    /// By default the key selects the partition, and records without a key are spread according to
+    /// the brokers' load. Use `any` with --json to ignore the partitions in the input
     #[arg(short, long, value_name = "N")]
     pub(crate) partition: Option<PartitionArg>,
     /// The maximum number of records per second, evenly distributed
@@ -103,10 +112,12 @@ pub(crate) struct ProduceArgs {
     /// Send the input in one transaction: consumers with isolation.level=read_committed get all
     /// records or none. An error or Ctrl-C aborts it. A transaction must end within
     /// transaction.timeout.ms (60 s). A running producer with the same id is fenced
+    #[arg(help = "Send the input in one transaction", long_help)]
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
     /// Commit a transaction after every N records, and at the end of the input. If the input is
     /// slow, commit earlier: after half of transaction.timeout.ms
+    #[arg(help = "Commit a transaction after every N records", long_help)]
     #[arg(
         long,
         value_name = "N",

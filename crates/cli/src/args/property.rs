@@ -17,6 +17,7 @@ pub(crate) struct Properties {
     /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated; the last
     /// value wins. Other users can see command-line arguments, so pass secrets by reference: -X
     /// 'sasl.password=${env:NAME}', or ${file:PATH}
+    #[arg(help = "A client setting, such as linger.ms=20", long_help)]
     #[arg(
         short = 'X',
         long = "property",

@@ -18,7 +18,9 @@ pub(crate) struct ReplayArgs {
     /// The dead-letter topic of a processor
     #[arg(value_name = "TOPIC")]
     pub(crate) topic: String,
-    /// The group that stores the progress. A new group replays all dead letters again
+    /// The group that stores the progress.
+    ///
+    /// A new group replays all dead letters again
     #[arg(short, long, value_name = "GROUP", default_value = "milena-replay")]
     pub(crate) group: String,
     #[command(flatten)]

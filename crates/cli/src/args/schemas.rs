@@ -18,6 +18,7 @@ Exit codes: 0 compatible; 1 incompatible or invalid; 2 invalid command line; 3 `
 pub(crate) struct RegistryUrl {
     /// The URL of the schema registry, or '' for none. Its login and TLS settings come from -X or
     /// -F [default: schema.registry.url, or the registry of the embedded cluster]
+    #[arg(help = "The URL of the schema registry", long_help)]
     #[arg(long, value_name = "URL", help_heading = "Schemas")]
     pub(crate) schema_registry: Option<String>,
 }
@@ -26,6 +27,7 @@ pub(crate) struct RegistryUrl {
 pub(crate) struct IncludePaths {
     /// Protobuf: a directory to search for imports, as with protoc. May be repeated. The directory
     /// of the schema file is searched last
+    #[arg(help = "Protobuf: a directory to search for imports", long_help)]
     #[arg(short = 'I', long, value_name = "DIR", default_value = ".", help_heading = "Schemas")]
     proto_path: Vec<PathBuf>,
 }
@@ -43,6 +45,7 @@ pub(crate) struct RecordSchemas {
     #[command(flatten)]
     pub(crate) url: RegistryUrl,
     /// The schema of the values: an .avsc, .proto or .json file. It needs no registry
+    #[arg(help = "An .avsc, .proto or .json file for the values", long_help)]
     #[arg(long, visible_alias = "schema", value_name = "FILE", help_heading = "Schemas")]
     value_schema: Option<PathBuf>,
     /// The schema of the keys
@@ -52,13 +55,16 @@ pub(crate) struct RecordSchemas {
     pub(crate) includes: IncludePaths,
     /// Protobuf: the message type of the values [default: the type that each record specifies, or
     /// the first in the file]
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, visible_alias = "message", value_name = "NAME", help_heading = "Schemas")]
     value_message: Option<String>,
     /// Protobuf: the message type of the keys
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, value_name = "NAME", help_heading = "Schemas")]
     key_message: Option<String>,
     /// Use no schema: keep the bytes of keys and values as they are. --raw=key and --raw=value do
     /// that for one of them
+    #[arg(help = "Use no schema, and keep the bytes as they are", long_help)]
     #[arg(
         long,
         value_name = "PART",
@@ -104,15 +110,19 @@ impl RecordSchemas {
 #[derive(Debug, Args)]
 pub(crate) struct RecordSubjects {
     /// The subject of the values [default: TOPIC-value]
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, visible_alias = "subject", value_name = "SUBJECT", help_heading = "Schemas")]
     value_subject: Option<String>,
     /// The subject of the keys [default: TOPIC-key; if the registry lacks it, keys are text]
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, value_name = "SUBJECT", help_heading = "Schemas")]
     key_subject: Option<String>,
     /// The version of the values' subject [default: latest]
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, value_name = "N", conflicts_with = "value_schema", help_heading = "Schemas")]
     value_version: Option<Version>,
     /// The version of the keys' subject [default: latest]
+    #[arg(hide_short_help = true, long_help)]
     #[arg(long, value_name = "N", conflicts_with = "key_schema", help_heading = "Schemas")]
     key_version: Option<Version>,
 }
@@ -177,6 +187,7 @@ pub(crate) enum SchemasCommand {
         #[arg(long, value_name = "N")]
         version: Option<Version>,
         /// Delete the schemas permanently, including their ids. This cannot be undone
+        #[arg(help = "Delete the schemas permanently. This cannot be undone", long_help)]
         #[arg(long)]
         permanent: bool,
         #[command(flatten)]
@@ -199,11 +210,14 @@ pub(crate) struct SchemaFileArgs {
     /// The schema: an .avsc, .proto or .json file
     pub(crate) file: PathBuf,
     /// avro, protobuf or json [default: from the file extension]
+    #[arg(help = "avro, protobuf or json [default: by file extension]", long_help)]
     #[arg(long)]
     pub(crate) format: Option<Format>,
-    /// A registered schema that this one uses. NAME is Avro's full name, Protobuf's import path, or
-    /// the $ref. May be repeated. Without this option, `register` takes the imports of a .proto
-    /// file from the folders of -I, and registers them under their paths
+    /// A registered schema that this one uses.
+    ///
+    /// NAME is Avro's full name, Protobuf's import path, or the $ref. May be repeated. Without this
+    /// option, `register` takes the imports of a .proto file from the folders of -I, and registers
+    /// them under their paths
     #[arg(short, long = "reference", value_name = "NAME=SUBJECT[:VERSION]")]
     pub(crate) references: Vec<ReferenceArg>,
     #[command(flatten)]

@@ -63,13 +63,17 @@ pub(crate) struct CreateArgs {
     /// Same as TOPIC without -t
     #[arg(short, long = "topic", value_name = "TOPIC", conflicts_with = "topics")]
     topic: Vec<String>,
-    /// Succeed if a topic exists. Its partitions and settings stay as they are
+    /// Succeed if a topic exists.
+    ///
+    /// Its partitions and settings stay as they are
     #[arg(long)]
     pub(crate) if_not_exists: bool,
     /// The number of partitions [default: num.partitions of the cluster]
+    #[arg(help = "The number of partitions [default: that of the cluster]", long_help)]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) partitions: Option<i32>,
     /// The number of replicas per partition [default: default.replication.factor of the cluster]
+    #[arg(help = "The replicas per partition [default: that of the cluster]", long_help)]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub(crate) replication_factor: Option<i16>,
     /// A topic setting. May be repeated

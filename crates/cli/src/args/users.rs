@@ -26,6 +26,7 @@ pub(crate) enum UsersCommand {
         user: UserArgs,
         /// The password. Other users can see command-line arguments, so pass it by reference:
         /// ${env:NAME} or ${file:PATH} [default: the first line of standard input]
+        #[arg(help = "${env:NAME} or ${file:PATH} [default: standard input]", long_help)]
         #[arg(long, value_name = "PASSWORD", allow_hyphen_values = true)]
         password: Option<PasswordArg>,
         /// The iterations of PBKDF2, 4096 to 16384
