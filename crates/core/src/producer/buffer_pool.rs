@@ -3,9 +3,11 @@
 //!
 //! Each batch reserves its memory. It returns the memory when the last user of its bytes, which may
 //! be the socket, has released them (behaviours accumulator_28 and accumulator_29). The number of
-//! waiters is limited by the callers: each call of `send` adds at most one.
+//! waiters is limited by the callers: each call of `send` adds at most one. A server with a task
+//! for each request can have 100,000 of them, so neither a release of memory nor a cancelled wait
+//! may look at all waiters (behaviour accumulator_86).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use std::task::{Context, Poll, Waker};
 
 use crate::invariant::bug;
 use crate::sync::{AtomicUsize, Mutex, MutexGuard, Ordering};
+use crate::work;
 
 /// The unused buffers may take 1/4 of buffer.memory, so that they do not keep much memory after a
 /// burst of large batches.
@@ -40,9 +43,10 @@ struct PoolState {
     /// The unreserved bytes. May be negative after [`BufferPool::force`].
     free: i64,
     /// Waiters in the order of their arrival. Only the first one can get memory.
-    waiters: VecDeque<Arc<Waiter>>,
+    waiters: BTreeMap<Ticket, Arc<Waiter>>,
     /// Waiters of unavailable accounts while the share is used up. They do not block other waiters.
-    parked: VecDeque<Arc<Waiter>>,
+    parked: BTreeMap<Ticket, Arc<Waiter>>,
+    last_ticket: Ticket,
     /// The accounts, indexed by the id of the partition queue.
     accounts: Vec<Account>,
     /// The number of accounts that use memory.
@@ -59,6 +63,10 @@ struct Account {
     /// The reason why the partition's records cannot be sent, if there is one.
     unavailable_reason: Option<Arc<str>>,
 }
+
+/// Numbers the waiters in the order of their arrival.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Ticket(u64);
 
 struct Waiter {
     needed: usize,
@@ -85,8 +93,9 @@ impl BufferPool {
     pub fn new(total: usize, share: usize) -> Self {
         let state = PoolState {
             free: i64::try_from(total).unwrap_or(i64::MAX),
-            waiters: VecDeque::new(),
-            parked: VecDeque::new(),
+            waiters: BTreeMap::new(),
+            parked: BTreeMap::new(),
+            last_ticket: Ticket(0),
             accounts: Vec::new(),
             accounts_in_use: 0,
             unavailable_bytes: 0,
@@ -192,16 +201,19 @@ impl BufferPool {
         let waiter = Arc::new(Waiter { needed: bytes, account, movable, state: waiting });
 
         let mut state = self.state.lock();
+        state.last_ticket.0 += 1;
+        let ticket = state.last_ticket;
+
         if state.closed {
             *waiter.state.lock() = WaiterState::Closed;
         } else if !state.may_hold(bytes, account, self.share) {
-            state.parked.push_back(Arc::clone(&waiter));
+            state.parked.insert(ticket, Arc::clone(&waiter));
         } else {
-            state.waiters.push_back(Arc::clone(&waiter));
+            state.waiters.insert(ticket, Arc::clone(&waiter));
             self.grant_to_waiters(state);
         }
 
-        MemoryWait { pool: Arc::clone(self), waiter }
+        MemoryWait { pool: Arc::clone(self), waiter, ticket }
     }
 
     /// Sets which accounts are unavailable, each with the reason. No other account is.
@@ -214,14 +226,20 @@ impl BufferPool {
         }
 
         let mut unavailable_bytes = 0;
+        let mut has_recovered_account = false;
         for (id, account) in (0..).zip(&mut state.accounts) {
-            account.unavailable_reason = unavailable.get(&QueueId(id)).map(Arc::clone);
+            let reason = unavailable.get(&QueueId(id)).map(Arc::clone);
+            has_recovered_account |= account.unavailable_reason.is_some() && reason.is_none();
+            account.unavailable_reason = reason;
             if account.unavailable_reason.is_some() {
                 unavailable_bytes += account.bytes;
             }
         }
         state.unavailable_bytes = unavailable_bytes;
 
+        if has_recovered_account {
+            state.unpark_available();
+        }
         self.grant_to_waiters(state);
     }
 
@@ -257,7 +275,7 @@ impl BufferPool {
         let parked = std::mem::take(&mut state.parked);
         self.waiting.store(0, Ordering::Relaxed);
 
-        let all = waiters.iter().chain(&parked);
+        let all = waiters.values().chain(parked.values());
         let wakers: Vec<Waker> =
             all.filter_map(|waiter| waiter.resolve(WaiterState::Closed)).collect();
 
@@ -286,24 +304,24 @@ impl BufferPool {
         }
 
         let mut wakers = Vec::new();
-        state.unpark_available();
 
         // The free memory may suffice for several waiters.
         while let Some(front) = state.next_waiter(self.share) {
+            work::count(1);
             let needed = front.needed;
             let account = front.account;
 
             // A waiter that would exceed the share of unavailable accounts must not block the
             // others.
             if !state.may_hold(needed, account, self.share) {
-                let Some(front) = state.waiters.pop_front() else {
+                let Some((ticket, front)) = state.waiters.pop_first() else {
                     bug!("the next waiter is not in the queue");
                     break;
                 };
                 if front.movable {
                     wakers.extend(front.resolve(WaiterState::TryElsewhere));
                 } else {
-                    state.parked.push_back(front);
+                    state.parked.insert(ticket, front);
                 }
                 continue;
             }
@@ -315,7 +333,7 @@ impl BufferPool {
             state.charge(needed, account);
             // Resolve the waiter under the pool's lock, so that a future that is dropped at the
             // same time sees the memory and returns it.
-            if let Some(granted) = state.waiters.pop_front() {
+            if let Some((_, granted)) = state.waiters.pop_first() {
                 wakers.extend(granted.resolve(WaiterState::Granted));
             }
         }
@@ -357,14 +375,17 @@ impl PoolState {
         charge
     }
 
+    /// Parked waiters come first only among the unavailable accounts.
+    fn is_first_in_line(&self, account: QueueId) -> bool {
+        self.waiters.is_empty() && (self.parked.is_empty() || !self.is_unavailable(account))
+    }
+
     /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the
     /// share of unavailable accounts.
     fn take(&mut self, bytes: usize, account: QueueId, share: usize) -> bool {
-        // Parked waiters come first only among the unavailable accounts.
-        let is_first_in_line =
-            self.waiters.is_empty() && (self.parked.is_empty() || !self.is_unavailable(account));
-        let can_take =
-            is_first_in_line && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
+        let can_take = self.is_first_in_line(account)
+            && self.free >= as_i64(bytes)
+            && self.may_hold(bytes, account, share);
 
         if can_take {
             self.charge(bytes, account);
@@ -413,32 +434,27 @@ impl PoolState {
 
     /// Moves the waiters whose accounts are no longer unavailable to the normal queue.
     fn unpark_available(&mut self) {
-        if self.parked.iter().all(|waiter| self.is_unavailable(waiter.account)) {
-            return;
-        }
+        let mut parked = std::mem::take(&mut self.parked);
+        work::count(parked.len());
 
-        // This is rare: only when a broker responds again.
-        let parked = std::mem::take(&mut self.parked);
-        let (unavailable, available): (VecDeque<_>, VecDeque<_>) =
-            parked.into_iter().partition(|waiter| self.is_unavailable(waiter.account));
-        self.parked = unavailable;
+        let available: Vec<_> =
+            parked.extract_if(.., |_, waiter| !self.is_unavailable(waiter.account)).collect();
         self.waiters.extend(available);
+        self.parked = parked;
     }
 
     /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of an
     /// unavailable account for which there is memory.
     fn next_waiter(&mut self, share: usize) -> Option<&Waiter> {
         if self.waiters.is_empty()
-            && let Some(first) = self.parked.pop_front_if(|first| {
-                let may_hold =
-                    self.unavailable_bytes == 0 || self.unavailable_bytes + first.needed <= share;
-                may_hold && self.free >= as_i64(first.needed)
-            })
+            && let Some((_, first)) = self.parked.first_key_value()
+            && self.may_hold(first.needed, first.account, share)
+            && self.free >= as_i64(first.needed)
         {
-            self.waiters.push_back(first);
+            self.waiters.extend(self.parked.pop_first());
         }
 
-        self.waiters.front().map(|first| &**first)
+        self.waiters.first_key_value().map(|(_, first)| &**first)
     }
 }
 
@@ -594,6 +610,7 @@ pub struct PoolClosed;
 pub struct MemoryWait {
     pool: Arc<BufferPool>,
     waiter: Arc<Waiter>,
+    ticket: Ticket,
 }
 
 impl MemoryWait {
@@ -652,8 +669,8 @@ impl Drop for MemoryWait {
         let previous = std::mem::replace(&mut *self.waiter.state.lock(), WaiterState::Gone);
         match previous {
             WaiterState::Waiting(_) => {
-                state.waiters.retain(|waiter| !Arc::ptr_eq(waiter, &self.waiter));
-                state.parked.retain(|waiter| !Arc::ptr_eq(waiter, &self.waiter));
+                state.waiters.remove(&self.ticket);
+                state.parked.remove(&self.ticket);
             }
             WaiterState::Granted => state.discharge(self.waiter.needed, self.waiter.account),
             WaiterState::TryElsewhere | WaiterState::Closed | WaiterState::Gone => {}
@@ -828,6 +845,26 @@ mod tests {
         drop(got);
         assert!(matches!(poll(&mut waits[4]), Poll::Ready(Ok(_))));
         assert_eq!(pool.free(), pool.total());
+    }
+
+    #[test]
+    fn accumulator_86_work_for_a_cancelled_wait_or_a_release_does_not_grow_with_the_waiters() {
+        const WAITERS: usize = 10_000;
+        let pool = unavailable();
+        let held = [(400, QueueId(0)), (500, QueueId(1))].map(|(n, id)| pool.try_reserve(n, id));
+        let mut waits: Vec<_> =
+            (0..WAITERS).map(|n| pool.wait(200, QueueId(n as u32 % 2), false)).collect();
+
+        let checked_before = work::checked_items();
+        for round in 0..WAITERS {
+            drop(waits.swap_remove(round * 7_919 % waits.len()));
+            pool.give_back(0, QueueId(1), None);
+            pool.set_unavailable(&[(QueueId(0), "broker 1 does not answer".into())].into());
+        }
+        assert!(work::checked_items() - checked_before <= 3 * WAITERS as u64);
+
+        drop(held);
+        assert_eq!((pool.waiter_count(), pool.free()), (0, pool.total()));
     }
 
     #[test]
