@@ -136,6 +136,11 @@ impl BufferPool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
+    /// Whether a new caller for this account would get memory before all that wait.
+    pub(super) fn is_first_in_line(&self, account: QueueId) -> bool {
+        self.state.lock().is_first_in_line(account)
+    }
+
     /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the
     /// share of unavailable accounts.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize, account: QueueId) -> Option<Reservation> {
@@ -170,13 +175,21 @@ impl BufferPool {
     ///
     /// Free memory stays unused during that wait, so the limit is small: with a buffer.memory of
     /// 32 MiB and six partitions, it is 512 KiB.
+    ///
+    /// Only the first waiter gets such a buffer, and the later ones wait for the size of their own
+    /// record, which they add to an open batch. If each of them were granted 512 KiB, a response
+    /// would wake only a few, and these would wake the next few by returning their grants. On a
+    /// busy runtime, such a chain is slower than the records arrive.
     pub(crate) fn limit_wanted(&self, wanted: usize, account: QueueId) -> usize {
         let state = self.state.lock();
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
         // Round the limit down to a power of two, because reservations are rounded up to one.
         let most = most.checked_ilog2().map_or(0, |exponent| 1 << exponent);
 
-        if state.is_unavailable(account) { 0 } else { wanted.min(most) }
+        if state.is_unavailable(account) || !state.is_first_in_line(account) {
+            return 0;
+        }
+        wanted.min(most)
     }
 
     /// The number of bytes to reserve for a batch of `bytes`. Buffers have standard sizes, so that
@@ -541,6 +554,24 @@ impl Reservation {
         if more > 0 && state.take(more, self.account, self.pool.share) {
             self.bytes += more;
         }
+    }
+
+    /// Takes over up to `bytes` from another reservation of the same account. The pool's counts do
+    /// not change, so this needs no lock and wakes no waiter.
+    pub(super) fn take_from(&mut self, other: &mut Self, bytes: usize) {
+        if other.account != self.account {
+            bug!("memory of {:?} was offered to {:?}", other.account, self.account);
+            return;
+        }
+
+        let bytes = bytes.min(other.bytes);
+        other.bytes -= bytes;
+        self.bytes += bytes;
+    }
+
+    /// Returns a reservation of 0 bytes for the same account.
+    pub(super) fn empty_like(&self) -> Self {
+        Self { pool: Arc::clone(&self.pool), bytes: 0, account: self.account }
     }
 
     /// Keeps what a batch of `bytes` needs, and returns the rest as a reservation of its own.

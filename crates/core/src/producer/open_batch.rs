@@ -28,6 +28,10 @@ use super::size_limits::BatchLimit;
 use crate::invariant::bug;
 use crate::time::Instant;
 
+/// With the memory of waiters, a buffer grows in steps of 1/8 of its size. Larger steps would keep
+/// more of a full buffer.memory unused, and smaller ones would copy the records more often.
+const GROWTH_PART: usize = 8;
+
 /// When the records of a batch were appended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AppendTimes {
@@ -82,6 +86,9 @@ pub(super) enum Cut {
 pub(crate) struct OpenBatch {
     pub(crate) builder: BatchBuilder,
     pub(crate) memory: Reservation,
+    /// Memory that waiters have set aside for the next growth of the buffer. See
+    /// [`add_memory`](Self::add_memory).
+    next_growth: Option<Reservation>,
     pub(crate) completer: Completer,
     pub(crate) appended_at: AppendTimes,
     /// The number of records that `appended_at` covers.
@@ -103,6 +110,7 @@ impl OpenBatch {
         Self {
             builder,
             memory,
+            next_growth: None,
             completer,
             appended_at: AppendTimes::at(now),
             timed_records: 1,
@@ -149,10 +157,10 @@ impl OpenBatch {
         (oldest < self.builder.record_count()).then_some(Cut::After(oldest))
     }
 
-    /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves
-    /// the same amount of memory. Returns false if there is not enough memory.
+    /// Grows the buffer to at least `needed` bytes, and at least to the next power of two, and
+    /// reserves the same amount of memory. Returns false if there is not enough memory.
     pub(super) fn grow(&mut self, needed: usize, max_batch: usize) -> bool {
-        let bytes = (self.memory.bytes() * 2).min(max_batch).max(needed);
+        let bytes = (self.memory.bytes() + 1).next_power_of_two().min(max_batch).max(needed);
         let Some(buffer) = self.memory.grow_batch_to(bytes) else { return false };
 
         if buffer.capacity() == 0 {
@@ -162,6 +170,26 @@ impl OpenBatch {
             self.memory.recycle(self.builder.move_to(buffer));
         }
         true
+    }
+
+    /// Makes room for `needed` bytes in all with the memory that a waiter was granted. What the
+    /// batch does not take stays in `grant`.
+    ///
+    /// [`grow`](Self::grow) fails while callers wait, because the free memory is theirs. So each of
+    /// them brings the memory for its own record. If the buffer grew by just that much, a batch of
+    /// 1 MB could be copied a thousand times. Instead, the waiters whose records still fit set
+    /// memory aside, until the batch has 9/8 of its size. The first one whose record does not fit
+    /// then grows the buffer by all of it.
+    pub(super) fn add_memory(&mut self, grant: &mut Reservation, needed: usize, max_batch: usize) {
+        let wanted = (needed + needed / GROWTH_PART).min(max_batch);
+        let next_growth = self.next_growth.get_or_insert_with(|| self.memory.empty_like());
+        let missing = wanted.saturating_sub(self.memory.bytes() + next_growth.bytes());
+        next_growth.take_from(grant, missing);
+
+        if needed > self.memory.bytes() {
+            self.memory.take_from(next_growth, usize::MAX);
+            self.builder.reserve_to(self.memory.bytes());
+        }
     }
 
     /// Shrinks the buffer if the batch fills at most a quarter of it, and returns the unused
@@ -202,7 +230,15 @@ impl OpenBatch {
                 .map(|mark| AgeMark { records: mark.records - first, ..*mark })
                 .collect();
 
-            batches.push(Self { builder, memory, completer, appended_at, timed_records, marks });
+            batches.push(Self {
+                builder,
+                memory,
+                next_growth: None,
+                completer,
+                appended_at,
+                timed_records,
+                marks,
+            });
             first = end;
         }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use milena_protocol::records::BATCH_HEADER_LEN;
 
 use super::BuiltInPartitioner;
-use super::buffer_pool::{BufferPool, QueueId};
+use super::buffer_pool::{BufferPool, QueueId, Reservation};
 use super::completion::BatchCompletion;
 use super::open_batch::{AppendClock, Cut, OpenBatch};
 use super::size_limits::{BatchLimit, Room};
@@ -201,6 +201,38 @@ impl PartitionQueue {
         }
     }
 
+    /// The size up to which the open batch accepts records.
+    #[inline]
+    fn open_batch_limit(&self, state: &QueueState) -> usize {
+        if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) }
+    }
+
+    /// Whether there is an open batch whose limits allow a record of `needed` bytes. It may lack
+    /// the memory for it.
+    pub(super) fn accepts(&self, state: &QueueState, needed: usize) -> bool {
+        state.open.as_ref().is_some_and(|batch| {
+            batch.builder.len() + needed <= self.open_batch_limit(state)
+                && batch.builder.record_count() < self.max_records
+        })
+    }
+
+    /// Lets the open batch take memory from a waiter's `grant`, if it [accepts](Self::accepts) that
+    /// waiter's record of `needed` bytes. The record then fits. Otherwise the grant stays whole,
+    /// for a new batch.
+    pub(super) fn add_memory(
+        &self,
+        state: &mut QueueState,
+        grant: &mut Reservation,
+        needed: usize,
+    ) {
+        let max_batch = self.open_batch_limit(state);
+        if self.accepts(state, needed)
+            && let Some(batch) = &mut state.open
+        {
+            batch.add_memory(grant, batch.builder.len() + needed, max_batch);
+        }
+    }
+
     /// Encodes a record into the open batch. None if there is no open batch, or it has no room.
     ///
     /// `needed` is the maximum encoded size of the record.
@@ -212,8 +244,7 @@ impl PartitionQueue {
         timestamp: i64,
         needed: usize,
     ) -> Option<Appended> {
-        let max_batch =
-            if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
+        let max_batch = self.open_batch_limit(state);
         let batch = state.open.as_mut()?;
         let before = batch.builder.len();
 
@@ -616,6 +647,42 @@ mod tests {
         let left = queues.iter().flat_map(|queue| std::iter::from_fn(|| queue.queue.take()));
         taken.into_iter().chain(left).for_each(free_batch);
         assert_eq!(pool.free(), pool.total());
+    }
+
+    /// Each record brings a grant, as when thousands of callers wait.
+    #[test]
+    fn accumulator_85_batch_grows_in_few_steps_and_within_the_memory_of_its_waiters() {
+        for bytes in [100, 900, 1_000, 3_900, 30_000] {
+            let pool = Arc::new(BufferPool::new(TOTAL, TOTAL));
+            let queue = Queue::new(&pool, 0);
+            assert!(queue.append(bytes));
+            let needed = bytes + SURPLUS;
+
+            let mut steps = 0;
+            while queue.queue.accepts(&queue.queue.lock(), needed) {
+                let charge = pool.charge_for(BATCH_HEADER_LEN + needed);
+                let mut grant = pool.try_reserve(charge, QueueId(0)).expect("free");
+                let mut state = queue.queue.lock();
+                let capacity_of =
+                    |state: &QueueState| state.open.as_ref().expect("a batch").builder.capacity();
+                let capacity = capacity_of(&state);
+                queue.queue.add_memory(&mut state, &mut grant, needed);
+                steps += usize::from(capacity_of(&state) != capacity);
+                drop((state, grant));
+
+                let rest = pool.try_reserve(pool.free(), QueueId(1));
+                assert!(queue.append(bytes), "the record needs no further memory");
+                drop(rest);
+                queue.check();
+
+                let size = queue.queue.sizes().all + SURPLUS;
+                assert!(pool.total() - pool.free() <= charge.max(size + size / 8));
+            }
+
+            assert!(steps <= 100, "{steps} steps for records of {bytes} bytes");
+            free_batch(queue.queue.take().expect("a batch"));
+            assert_eq!(pool.free(), pool.total());
+        }
     }
 
     #[test]

@@ -374,12 +374,18 @@ impl RecordAccumulator {
         }
 
         let needed = size - BATCH_HEADER_LEN;
+        if let Some(grant) = &mut memory {
+            queue.add_memory(&mut state, grant, needed);
+        }
+
         let mut must_wake = false;
         let appended = match queue.append(&mut state, record, timestamp, needed) {
             Some(appended) => appended,
             None => {
                 let had_open_batch = state.open.is_some();
-                queue.close_open(&mut state, now);
+                if !self.can_waiters_fill(queue, &state, needed) {
+                    queue.close_open(&mut state, now);
+                }
 
                 // Reserve as much as the previous batch needed if that is free, and at least
                 // `least` bytes.
@@ -433,6 +439,21 @@ impl RecordAccumulator {
             must_wake || appended.became_ready,
         );
         Ok(Append::Appended(delivery))
+    }
+
+    /// Whether the open batch has refused a record of `needed` bytes only for lack of memory, while
+    /// earlier callers wait. It then stays open for them (behaviour accumulator_85).
+    ///
+    /// Suppose that 40,000 tasks wait after a stall, and that 3,000 more arrive in each second. If
+    /// each of them closed the batch, the next waiter would open another one for a single record.
+    /// A request carries only one batch of a partition, so the producer would stay slower than its
+    /// input for ever.
+    ///
+    /// The batch is not held back for these waiters: the Sender takes it as soon as the leader
+    /// accepts a request. The first caller that finds no memory does close the batch, because that
+    /// makes it ready even if the caller gives up at once, as `try_send` does.
+    fn can_waiters_fill(&self, queue: &PartitionQueue, state: &QueueState, needed: usize) -> bool {
+        queue.accepts(state, needed) && !self.pool.is_first_in_line(queue.id)
     }
 
     /// Chooses the record's partition. None when the topic has no partitions.

@@ -279,6 +279,24 @@ fn accumulator_22_batches_do_not_linger_while_callers_wait() {
     });
 }
 
+/// Four callers wait for each other's memory and add it to open batches, or cancel their waits.
+#[test]
+fn accumulator_85_waiters_fill_open_batches_without_losing_memory_or_lingering() {
+    check(100, || {
+        let buffer_memory = pick(&[1 << 10, 2 << 10, 3 << 10]);
+        let config = ProducerConfig { linger: LONG_LINGER, buffer_memory, ..config() };
+        let model = Model::warm(config);
+        "abcd".chars().for_each(|name| model.spawn_sender(name, |_, _| {}));
+
+        let start = model.test.harness.now;
+        let before_linger_ends = |harness: &mut Harness<ProducerEngine>| {
+            assert!(harness.now - start < LONG_LINGER / 2, "a caller has waited for linger.ms");
+            ControlFlow::Continue(())
+        };
+        assert_eq!(model.play(before_linger_ends, false), []);
+    });
+}
+
 /// A caller marks its batch while the Sender changes its mind about whether the leader is busy, or
 /// takes that batch.
 #[test]

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
 use milena_core::config::ProducerConfig;
-use milena_core::producer::{Append, MemoryWait};
+use milena_core::producer::{Append, MemoryWait, QueueId};
 use milena_core::record::Record;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -63,6 +63,27 @@ fn accumulator_28_record_does_not_overtake_one_that_waits_for_memory() {
         }
         test.harness.advance(secs(1));
         assert!(test.values(0) == values, "seed {seed}: the log has another order");
+    }
+}
+
+/// The second waiter leaves the batch of partition 0 open, so that it can add its record later.
+#[test]
+fn accumulator_85_open_batch_is_not_held_back_for_a_waiter() {
+    for (are_cancelled, latest) in [(false, ms(1)), (true, secs(1))] {
+        let mut test = Test::warm(ProducerConfig { linger: secs(1), ..config() }, 1, &[1, 1]);
+        let _queued = test.send(0, "queued");
+        let pool = test.shared.accumulator().pool();
+        let _rest = pool.try_reserve(pool.free(), QueueId(1));
+
+        let start = |partition| PendingSend { value: "x".repeat(2_000), partition, wait: None };
+        let mut calls = vec![start(1), start(0)];
+        assert!(calls.iter_mut().all(|call| !call.poll(&mut test)), "the memory is full");
+        if are_cancelled {
+            calls.clear();
+        }
+
+        test.harness.advance(latest);
+        assert_eq!(test.values(0), ["queued"]);
     }
 }
 

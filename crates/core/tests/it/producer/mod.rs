@@ -1,5 +1,6 @@
 //! Tests of the whole producer with simulated brokers in virtual time.
 
+mod backlog;
 mod decisions;
 mod deleted_partitions;
 mod full_buffer;
