@@ -6,6 +6,9 @@
 //! file, or whose JSON also fits another one, has its name in the member `@type`, so that it is
 //! written as the same message again.
 
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
 use milena::BoxError;
 use milena::producer::{Serialized, Serializer};
 pub use milena::record::Part;
@@ -30,6 +33,8 @@ pub struct SchemaInfo {
     pub format: Option<Format>,
     /// The full name of the Protobuf message.
     pub message: Option<String>,
+    /// Whether the id is a guess: see [`JsonDecoder::local`].
+    pub is_id_guessed: bool,
 }
 
 /// Prints keys and values as JSON. Cheap to clone.
@@ -39,7 +44,57 @@ pub struct JsonDecoder(Source);
 #[derive(Clone, Debug)]
 enum Source {
     Registry(SchemaRegistry),
-    Local { schema: ParsedSchema, message: Vec<i32>, is_message_named: bool },
+    Local { schema: ParsedSchema, message: Vec<i32>, is_message_named: bool, prefixes: Prefixes },
+}
+
+/// Whether the keys or the values of a topic begin with a schema id, according to the last Avro
+/// record that had only one valid reading.
+#[derive(Clone, Debug, Default)]
+struct Prefixes(Arc<Mutex<HashMap<TopicPart, bool>>>);
+
+type TopicPart = (Arc<str>, Part);
+
+impl Prefixes {
+    /// Prints Avro data that may begin with a schema id. `framed` is `None` if it cannot have one.
+    ///
+    /// A leading 0 usually marks an id, but Avro data can also begin with a 0. And the five bytes
+    /// of an id can pass as the first fields of a record, if the lengths happen to add up.
+    fn print(
+        &self,
+        schema: &ParsedSchema,
+        topic_part: TopicPart,
+        data: &[u8],
+        framed: Option<&Framed<'_>>,
+        out: &mut Vec<u8>,
+    ) -> Result<SchemaInfo> {
+        let start = out.len();
+        let without_id = print(schema, &[], data, out).and_then(Printed::require_all_read);
+        let middle = out.len();
+        let with_id =
+            framed.map(|framed| print_framed(schema, framed, None, out)?.require_all_read());
+
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (info, has_id) = match (without_id, with_id) {
+            (Ok(without_id), Some(Ok(with_id))) => match known.get(&topic_part) {
+                Some(false) => (without_id, false),
+                Some(true) => (with_id, true),
+                None => (SchemaInfo { is_id_guessed: true, ..with_id }, true),
+            },
+            (Ok(info), _) => {
+                known.insert(topic_part, false);
+                (info, false)
+            }
+            (_, Some(Ok(info))) => {
+                known.insert(topic_part, true);
+                (info, true)
+            }
+            (_, Some(Err(error))) | (Err(error), None) => return Err(error),
+        };
+
+        // `out` has both readings now.
+        out.drain(if has_id { start..middle } else { middle..out.len() });
+        Ok(info)
+    }
 }
 
 impl JsonDecoder {
@@ -52,12 +107,16 @@ impl JsonDecoder {
     /// Protobuf, `message` selects one. Without it, a record with an id names its message, and the
     /// others have the first one.
     ///
+    /// An Avro record can fit the schema both with and without an id. It is then read like the last
+    /// key or value of its topic that fitted in only one way. If this decoder and its clones have
+    /// seen none, it is read with the id, and [`SchemaInfo::is_id_guessed`] is set.
+    ///
     /// # Errors
     /// The schema has no such message.
     pub fn local(schema: ParsedSchema, message: Option<&str>) -> Result<Self> {
         let is_message_named = message.is_some();
         let message = schema.codec().find_message(message)?;
-        Ok(Self(Source::Local { schema, message, is_message_named }))
+        Ok(Self(Source::Local { schema, message, is_message_named, prefixes: Prefixes::default() }))
     }
 
     /// Appends JSON without a line break to `out`, or nothing after an error. Kafka's null gives
@@ -87,6 +146,8 @@ impl JsonDecoder {
                 let printed = known.and_then(|known| {
                     let schema = known.parsed.as_ref().map_err(Error::clone)?;
                     let printed = print_framed(schema, &framed, None, out)?;
+                    schema.check_unread(printed.unread)?;
+
                     // A key that is a big-endian number can begin like the id of any schema, so
                     // require that the schema uses up all its bytes.
                     let info =
@@ -96,23 +157,19 @@ impl JsonDecoder {
                 printed.map_err(|error| error.context(format_args!("schema {}", framed.id)))
             }
             (Source::Registry(_), Err(error)) => Err(error),
+            (Source::Local { schema, prefixes, .. }, framed)
+                if schema.format() == Format::Avro
+                    && !framed.as_ref().is_ok_and(Framed::has_header) =>
+            {
+                let topic_part = (Arc::clone(&record.topic), part);
+                prefixes.print(schema, topic_part, data, framed.as_ref().ok(), out)
+            }
             (Source::Local { schema, message, .. }, Err(_)) => {
                 print(schema, message, data, out).and_then(Printed::require_all_read)
             }
-            (Source::Local { schema, message, is_message_named }, Ok(framed)) => {
-                // A leading 0 usually marks a schema id, but Avro data can also begin with a 0. If
-                // the bytes fit the schema as they are, they have no id.
-                let may_be_bare = schema.format() == Format::Avro && !framed.has_header();
-                if may_be_bare
-                    && let Ok(info) =
-                        print(schema, message, data, out).and_then(Printed::require_all_read)
-                {
-                    Ok(info)
-                } else {
-                    out.truncate(start);
-                    print_framed(schema, &framed, is_message_named.then_some(message), out)
-                        .and_then(Printed::require_all_read)
-                }
+            (Source::Local { schema, message, is_message_named, .. }, Ok(framed)) => {
+                print_framed(schema, &framed, is_message_named.then_some(message), out)
+                    .and_then(Printed::require_all_read)
             }
         };
 
@@ -155,7 +212,10 @@ fn print(
 
     let message =
         if format == Format::Protobuf { schema.codec().record_name(message) } else { None };
-    Ok(Printed { info: SchemaInfo { id: None, format: Some(format), message }, unread })
+    Ok(Printed {
+        info: SchemaInfo { format: Some(format), message, ..SchemaInfo::default() },
+        unread,
+    })
 }
 
 fn print_framed(

@@ -1,8 +1,15 @@
 //! [`Error`]: the error type of this crate.
 
+use std::cell::Cell;
 use std::fmt::{self, Display};
 
 use milena::Unavailable;
+use serde::de::{Expected, Unexpected};
+
+thread_local! {
+    /// How often a Rust type has rejected a sequence. This reveals an error that serde has hidden.
+    pub(crate) static REJECTED_SEQUENCES: Cell<usize> = const { Cell::new(0) };
+}
 
 /// A value or an [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -147,6 +154,13 @@ impl std::error::Error for Error {
 impl serde::de::Error for Error {
     fn custom<T: Display>(text: T) -> Self {
         Self::invalid_record(text)
+    }
+
+    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        if found == Unexpected::Seq {
+            REJECTED_SEQUENCES.set(REJECTED_SEQUENCES.get().wrapping_add(1));
+        }
+        Self::invalid_record(format_args!("invalid type: {found}, expected {expected}"))
     }
 }
 

@@ -30,6 +30,8 @@ struct Parts {
     format: Format,
     text: String,
     references: Vec<(String, String)>,
+    /// An Avro type of which the references have more than one version. The first one is used.
+    shadowed_type: Option<String>,
     codec: Box<dyn Codec>,
 }
 
@@ -53,6 +55,16 @@ impl ParsedSchema {
         text: &str,
         references: &[(String, String)],
     ) -> Result<Self> {
+        Self::parse_resolved(format, text, references, None)
+    }
+
+    /// Like `parse_registered`, if `references` may leave out another version of an Avro type.
+    pub(crate) fn parse_resolved(
+        format: Format,
+        text: &str,
+        references: &[(String, String)],
+        shadowed_type: Option<String>,
+    ) -> Result<Self> {
         check_size(text, references)?;
         let codec = on_parser_thread(format, || -> Result<Box<dyn Codec>> {
             match format {
@@ -75,6 +87,7 @@ impl ParsedSchema {
             format,
             text: text.to_owned(),
             references: references.to_vec(),
+            shadowed_type,
             codec,
         })))
     }
@@ -161,9 +174,30 @@ impl ParsedSchema {
         data: &[u8],
         reader: Option<&Self>,
     ) -> Result<T> {
+        let writer = self.expect_avro()?;
+        if self.0.shadowed_type.is_some() {
+            self.check_unread(writer.count_unread(data)?)?;
+        }
+
         match reader {
-            None => self.expect_avro()?.read(data),
-            Some(reader) => self.expect_avro()?.read_as(reader.expect_avro()?, data),
+            None => writer.read(data),
+            Some(reader) => writer.read_as(reader.expect_avro()?, data),
+        }
+    }
+
+    /// Fails if bytes after the end of the data suggest that it has another version of a type.
+    ///
+    /// Such bytes are usually ignored, as in Java. But if the references lead to two versions of
+    /// one type, Python writes with the last, and we read with the first. A field that only the
+    /// last one has then shifts the others, and the unread bytes are the only sign of that.
+    pub(crate) fn check_unread(&self, unread: usize) -> Result<()> {
+        match &self.0.shadowed_type {
+            Some(name) if unread > 0 => Err(Error::invalid_record(format_args!(
+                "{unread} bytes are left after the data, and the references lead to two versions \
+                 of `{name}`, so the writer has probably used the other one: make them all refer \
+                 to the same version"
+            ))),
+            _ => Ok(()),
         }
     }
 

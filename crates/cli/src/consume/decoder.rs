@@ -22,6 +22,8 @@ const SHARE_REGISTRY_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// How many undecodable records are reported individually. Further ones are only counted.
 const REPORTED_FAILURES_MAX: u64 = 10;
+/// How many keys, and how many values, are reported whose schema id is a guess.
+const REPORTED_GUESSES_MAX: u64 = 10;
 
 pub(super) struct RecordDecoder {
     /// Only for the parts that are printed.
@@ -39,6 +41,8 @@ struct PartDecoder {
     registry: Option<SchemaRegistry>,
     /// Whether each topic has a subject for this part.
     has_subject: BTreeMap<Arc<str>, bool>,
+    /// The number of records whose schema id is a guess.
+    guesses: u64,
 }
 
 impl RecordDecoder {
@@ -80,7 +84,8 @@ impl RecordDecoder {
             let is_printed =
                 format.is_none_or(|format| of_part(part, format.has_key(), format.has_value()));
             if is_printed {
-                parts.push(PartDecoder { part, decoder, registry, has_subject: BTreeMap::new() });
+                let has_subject = BTreeMap::new();
+                parts.push(PartDecoder { part, decoder, registry, has_subject, guesses: 0 });
             }
         }
 
@@ -179,6 +184,9 @@ impl PartDecoder {
         let error = match self.decoder.decode(record, self.part, &mut out.json).await {
             Ok(schema) => {
                 out.schema_id = schema.id;
+                if schema.is_id_guessed {
+                    self.report_guess(record);
+                }
                 return Ok(());
             }
             Err(error) => error,
@@ -199,6 +207,21 @@ impl PartDecoder {
             out.error = Some(error.to_string());
         }
         Ok(())
+    }
+
+    fn report_guess(&mut self, record: &ConsumerRecord) {
+        let ConsumerRecord { topic, partition, offset, .. } = record;
+        let part = self.part;
+
+        self.guesses += 1;
+        if self.guesses <= REPORTED_GUESSES_MAX {
+            say(&format!(
+                "the {part} at offset {offset} of {topic}-{partition} fits the schema both with \
+                 and without a schema id; its first five bytes were taken for an id"
+            ));
+        } else if self.guesses == REPORTED_GUESSES_MAX + 1 {
+            say(&format!("more {part}s fit the schema in both ways, and are read with an id"));
+        }
     }
 
     /// Whether this part must have a schema in this topic, so that plain bytes are an error.

@@ -480,6 +480,19 @@ fn schemas_15_imports_are_found_in_the_include_paths() {
     registry.ok("schemas register cart shop/v1/cart.proto -I . -I vendor");
 }
 
+/// With the schema `"bytes"`, each record that begins with a schema id also fits without one.
+#[test]
+fn schemas_20_guessed_schema_id_is_reported_with_its_offset() {
+    let sandbox = Sandbox::new();
+    sandbox.file("bytes.avsc", r#""bytes""#);
+    sandbox.run_with(&words("produce t -p 0"), "\0\0\0\0\x01a\nb\n\0\0\0\0\x01a\n").ok();
+
+    let finished = sandbox.run(&words("consume t -e --schema bytes.avsc"));
+    let [warning] = finished.problems()[..] else { panic!("{finished:?}") };
+    assert!(warning.contains("the value at offset 0 of t-0"), "{warning}");
+    assert_eq!(finished.ok(), "\"YQ==\"\n\"Yg==\"\n\"AAAAAAFh\"\n");
+}
+
 #[test]
 fn commands_find_the_registry_of_their_data_directory() {
     let sandbox = with_schema_files();

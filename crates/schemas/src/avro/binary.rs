@@ -19,13 +19,15 @@ pub(super) struct Input<'a> {
     depth: usize,
     /// Whether the whole payload is one value of `bytes`, without a length.
     is_plain_bytes: bool,
+    /// Whether a decimal has gone into serde's buffer.
+    pub(super) has_buffered_decimal: bool,
 }
 
 impl<'a> Input<'a> {
     #[inline]
     pub(super) fn new(payload: &'a [u8], is_plain_bytes: bool) -> Self {
         let values_left = payload.len().saturating_mul(VALUES_PER_BYTE).saturating_add(VALUES_MIN);
-        Self { rest: payload, values_left, depth: 0, is_plain_bytes }
+        Self { rest: payload, values_left, depth: 0, is_plain_bytes, has_buffered_decimal: false }
     }
 
     #[inline]

@@ -10,6 +10,7 @@ use serde::de::{
 use serde::{Deserialize, forward_to_deserialize_any};
 
 use super::binary::Input;
+use super::logical::Logical;
 use super::matching::{RustType, best};
 use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
 use super::{buffering, variants};
@@ -48,6 +49,10 @@ impl<'a, 'de> Decoder<'a, 'de> {
         self.node = &self.nodes[*branch];
         self.branches = branches;
         Ok(())
+    }
+
+    fn is_decimal(&self) -> bool {
+        matches!(self.node.logical, Some(Logical::Decimal { .. } | Logical::BigDecimal))
     }
 
     /// Whether the data is the only branch with this simple name. That is the usual case, and needs
@@ -167,6 +172,12 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             Kind::Long => visitor.visit_i64(self.input.long()?),
             Kind::Float => visitor.visit_f32(self.input.float()?),
             Kind::Double => visitor.visit_f64(self.input.double()?),
+            // Serde's buffer gives bytes to a `String`, so that 0.49 would become "1", and it does
+            // not give them to a `Vec<u8>`. With a sequence, it is the other way round.
+            Kind::Bytes | Kind::Fixed(_) if self.is_decimal() && buffering::may_buffer::<V>() => {
+                self.input.has_buffered_decimal = true;
+                self.deserialize_seq(visitor)
+            }
             Kind::Bytes => visitor.visit_borrowed_bytes(self.input.bytes()?),
             Kind::String => visitor.visit_borrowed_str(self.input.string()?),
             Kind::Fixed(size) => visitor.visit_borrowed_bytes(self.input.fixed(*size)?),

@@ -30,7 +30,7 @@ use self::nodes::{Kind, Nodes};
 use self::resolution::{Loss, Resolver};
 use self::serializer::{OwnSchema, ValueWriter, Variant};
 use crate::codec::{Codec, not_json};
-use crate::error::{Error, Result};
+use crate::error::{Error, REJECTED_SEQUENCES, Result};
 
 /// An Avro schema with its references.
 pub(crate) struct AvroSchema {
@@ -103,6 +103,13 @@ impl AvroSchema {
         Input::new(payload, self.is_plain_bytes())
     }
 
+    /// Returns the number of bytes after the end of the data.
+    pub(crate) fn count_unread(&self, payload: &[u8]) -> Result<usize> {
+        let mut input = self.input(payload);
+        Decoder::new(&self.nodes, self.nodes.root(), &mut input).skip()?;
+        Ok(input.rest.len())
+    }
+
     /// Like Java, this ignores bytes after the data.
     #[inline]
     pub(crate) fn read<T: DeserializeOwned>(&self, payload: &[u8]) -> Result<T> {
@@ -113,7 +120,18 @@ impl AvroSchema {
     fn deserialize<T: DeserializeOwned>(&self, start: Input<'_>) -> Result<T> {
         variants::with_probes(|| {
             let mut input = start;
-            T::deserialize(Decoder::new(&self.nodes, self.nodes.root(), &mut input))
+            let rejected_before = REJECTED_SEQUENCES.get();
+            let value = T::deserialize(Decoder::new(&self.nodes, self.nodes.root(), &mut input))?;
+
+            // Serde hides some errors. If the struct in a flattened `Option` rejects the bytes of a
+            // decimal, the record would be read with a `None` in place of its amount.
+            if input.has_buffered_decimal && REJECTED_SEQUENCES.get() != rejected_before {
+                return Err(Error::invalid_record(
+                    "the data has a decimal under `flatten`, `untagged` or `tag`, and a Rust type \
+                     there does not accept a sequence of bytes: use `Vec<u8>` or `serde_bytes`",
+                ));
+            }
+            Ok(value)
         })
     }
 

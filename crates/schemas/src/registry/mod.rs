@@ -433,7 +433,12 @@ impl SchemaRegistry {
     async fn parse_resolved(&self, schema: &Schema, found: Resolution) -> Result<ParsedSchema> {
         let format = schema.format;
         let text = schema.text.clone();
-        self.blocking(move || ParsedSchema::parse_registered(format, &text, &found.texts)).await
+        let shadowed = match found.shadowed.first() {
+            Some(reference) if format == Format::Avro => Some(reference.name.clone()),
+            _ => None,
+        };
+        self.blocking(move || ParsedSchema::parse_resolved(format, &text, &found.texts, shadowed))
+            .await
     }
 
     pub(crate) async fn known_schema(&self, id: SchemaId) -> Result<Arc<KnownSchema>> {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milena_schemas::dynamic::JsonEncoder;
-use milena_schemas::{Format, ParsedSchema};
+use milena::ConsumerRecord;
+use milena_schemas::dynamic::{JsonDecoder, JsonEncoder};
+use milena_schemas::{Format, ParsedSchema, Part};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -275,5 +276,60 @@ fn schemas_03_rust_type_may_differ_from_the_writer() -> TestResult {
         writer.read_avro::<Mine>(&encode(&writer, &json.replace(":1}", ":-1}"))?, None),
         "field `count`: ",
     );
+    Ok(())
+}
+
+/// Plays all sequences of up to three records before one that fits the schema both with and without
+/// a schema id.
+#[tokio::test]
+async fn schemas_20_ambiguous_record_follows_the_last_clear_one_of_its_topic() -> TestResult {
+    let fields = json!([{"name": "n", "type": "int"}, {"name": "data", "type": "bytes"}]);
+    let schema = parse(Format::Avro, avro_record("R", &fields))?;
+
+    // Without an id, this is the number 0 and five bytes.
+    let ambiguous = &b"\0\x0a\0\0\x01\x06\0"[..];
+    let as_bare = r#"{"n":0,"data":"AAABBgA="}"#;
+    let as_framed = r#"{"n":3,"data":""}"#;
+
+    // Each record, and whether it shows that the values of `t` have an id.
+    let framed = &b"\0\0\0\0\x01\x02\0"[..];
+    let bare = &b"\x02\0"[..];
+    let kinds = [
+        ("t", Part::Value, framed, Some(true)),
+        ("t", Part::Value, bare, Some(false)),
+        ("t", Part::Value, b"\0\x08abcd", Some(false)),
+        ("t", Part::Value, ambiguous, None),
+        ("t", Part::Value, b"neither", None),
+        ("t", Part::Key, bare, None),
+        ("t", Part::Key, framed, None),
+        ("other", Part::Value, bare, None),
+    ];
+    let decode = async |decoder: &JsonDecoder, topic: &str, part, data: &[u8]| {
+        let mut record = ConsumerRecord::new(topic, 0, 0);
+        record.key = Some(data.to_vec().into());
+        record.value.clone_from(&record.key);
+        let mut out = b"kept ".to_vec();
+        decoder.decode(&record, part, &mut out).await.map(|info| (out, info))
+    };
+
+    for length in 0..=3 {
+        for number in 0..kinds.len().pow(length) {
+            let decoder = JsonDecoder::local(schema.clone(), None)?;
+            let mut has_id = None;
+            for place in 0..length {
+                let (topic, part, data, shows) =
+                    kinds[number / kinds.len().pow(place) % kinds.len()];
+                let is_read = decode(&decoder, topic, part, data).await.is_ok();
+                assert_eq!(is_read, data != b"neither");
+                has_id = shows.or(has_id);
+            }
+
+            let (out, info) = decode(&decoder, "t", Part::Value, ambiguous).await?;
+            let expected = if has_id == Some(false) { as_bare } else { as_framed };
+            assert_eq!(String::from_utf8(out)?, format!("kept {expected}"), "{length}, {number}");
+            assert_eq!(info.id.is_some(), has_id != Some(false));
+            assert_eq!(info.is_id_guessed, has_id.is_none());
+        }
+    }
     Ok(())
 }

@@ -466,6 +466,46 @@ fn schemas_13_bytes_of_a_decimal_are_not_read_as_its_text() {
     assert_error(read::<String>(&decimal, b"\x02\x021"), "not a text");
 }
 
+#[test]
+fn schemas_13_decimal_that_serde_buffers_is_read_as_bytes_or_refused() -> TestResult {
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Money<T> {
+        amount: T,
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Flat<T> {
+        #[serde(flatten)]
+        rest: T,
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Untagged<T> {
+        Amount(T),
+    }
+
+    // The only byte of 0.49 is also the text "1".
+    let bytes = json!({"type": "bytes", "logicalType": "decimal", "precision": 2, "scale": 2});
+    let mut fixed = json!({"type": "fixed", "name": "F", "size": 1, "logicalType": "decimal"});
+    fixed["precision"] = json!(2);
+    for (decimal, data) in [(bytes, &b"\x021"[..]), (fixed, b"1")] {
+        let fields = json!([{"name": "amount", "type": decimal}]);
+        let row = json!({"type": "record", "name": "Row", "fields": fields});
+        let money = read::<Flat<Option<Money<Vec<u8>>>>>(&row, data)?.rest;
+        assert_eq!(money, Some(Money { amount: vec![49] }));
+        let money = read::<Untagged<Money<[u8; 1]>>>(&row, data)?;
+        assert_eq!(money, Untagged::Amount(Money { amount: [49] }));
+
+        assert_error(read::<Flat<Money<String>>>(&row, data), "expected a string");
+        assert_error(read::<Untagged<String>>(&decimal, data), "did not match any variant");
+        assert_error(read::<Flat<Option<Money<String>>>>(&row, data), "has a decimal");
+        assert_error(read::<Flat<Option<Money<f64>>>>(&row, data), "has a decimal");
+
+        // A program that does not know the field still reads the record.
+        read::<Flat<()>>(&row, data)?;
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn schemas_13_rust_arrays_are_written_as_they_are_read() -> TestResult {
     for (schema, data) in [

@@ -299,6 +299,52 @@ async fn schemas_19_serializer_refuses_two_versions_of_one_avro_type() -> TestRe
     Ok(())
 }
 
+/// Python writes with the last version of `Address`, and Java with the first.
+#[tokio::test]
+async fn schemas_21_unread_bytes_are_an_error_only_with_two_versions_of_a_type() -> TestResult {
+    let schema = |name, fields| {
+        let text = json!({"type": "record", "name": name, "fields": fields});
+        Schema::new(Format::Avro, text.to_string())
+    };
+    let zip = json!({"name": "zip", "type": "int"});
+    let floor = json!({"name": "floor", "type": "int", "default": 9});
+    let customer = schema("Customer", json!([{"name": "home", "type": "Address"}]));
+    let order = schema("Order", json!([{"name": "by", "type": "Customer"}]))
+        .reference("Customer", "customer", 1);
+
+    let cluster = cluster().await?;
+    let registry = client(&cluster, &[])?;
+    registry.register("address", &schema("Address", json!([zip]))).await?;
+    registry.register("address", &schema("Address", json!([floor, zip]))).await?;
+    registry.register("customer", &customer.reference("Address", "address", 1)).await?;
+
+    let plain = AvroDeserializer::new(&registry);
+    let converting =
+        plain.clone().reader_schema(parse(Format::Avro, schema("Order", json!([])).text)?)?;
+    let printer = JsonDecoder::new(&registry);
+    for version in [1, 2] {
+        let order = order.clone().reference("Address", "address", version);
+        let id = registry.register(&format!("order-{version}"), &order).await?;
+
+        for (data, has_floor) in [(&[2][..], false), (&[18, 2], true)] {
+            let record = record(&with_id(id, data));
+            let results = [
+                plain.value::<serde_json::Value>(&record).await.map(drop),
+                converting.value::<serde_json::Value>(&record).await.map(drop),
+                printer.decode(&record, Part::Value, &mut Vec::new()).await.map(drop),
+            ];
+            for result in results {
+                if version == 2 && has_floor {
+                    assert_error(result, "two versions of `Address`");
+                } else {
+                    result?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn schemas_19_two_versions_are_refused_only_if_their_encodings_differ() -> TestResult {
     let record = |name, fields| {
