@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicPtr;
 
 use bytes::{Bytes, BytesMut};
+use milena::record::TimestampType;
 use milena::{ConsumerRecord, Record};
 
 use crate::error::{KafkaError, RDKafkaErrorCode};
@@ -22,6 +23,7 @@ pub(super) struct RetainedRecord {
     key_len: Option<u32>,
     has_value: bool,
     pub(super) timestamp: i64,
+    pub(super) timestamp_type: TimestampType,
     pub(super) headers: Option<OwnedHeaders>,
     /// The pointer for the delivery callback. It is atomic only because a raw pointer is not
     /// `Send`. The value behind it is `Send`.
@@ -53,6 +55,7 @@ impl RetainedRecord {
             key_len: record.key.map(|key| key.len() as u32),
             has_value: record.value.is_some(),
             timestamp: record.timestamp.unwrap_or(-1),
+            timestamp_type: TimestampType::CreateTime,
             headers,
             opaque: opaque.into(),
         }
@@ -118,13 +121,21 @@ impl DeliveryReport {
     /// Returns the arguments of the callback.
     #[inline]
     pub(super) fn into_result(self) -> (DeliveryResult<'static>, *mut c_void) {
-        let RetainedRecord { mut bytes, key_len, has_value, timestamp, headers, opaque } =
-            self.record;
+        let RetainedRecord {
+            mut bytes,
+            key_len,
+            has_value,
+            timestamp,
+            timestamp_type,
+            headers,
+            opaque,
+        } = self.record;
 
         let mut record = ConsumerRecord::new(self.topic, self.partition, self.offset.unwrap_or(-1));
         record.key = key_len.map(|len| bytes.split_to(len as usize));
         record.value = has_value.then_some(bytes);
         record.timestamp = timestamp;
+        record.timestamp_type = timestamp_type;
 
         let message = BorrowedMessage::new(record, headers);
         let result = match self.offset {

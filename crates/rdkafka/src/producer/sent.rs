@@ -178,6 +178,7 @@ impl SentPartition {
                 self.totals.records += 1;
                 self.totals.bytes += record.size() as u64;
                 record.timestamp = written.timestamp;
+                record.timestamp_type = written.timestamp_type;
                 return Some(DeliveryReport {
                     topic: written.topic,
                     partition: written.partition,

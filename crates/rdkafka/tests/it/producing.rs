@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::blocking::wait;
 use rdkafka::consumer::Consumer;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
@@ -15,7 +16,7 @@ use rdkafka::producer::{
     ProducerContext, PurgeConfig,
 };
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use rdkafka::{ClientContext, Message, Offset};
+use rdkafka::{ClientContext, Message, Offset, Timestamp};
 
 use crate::support::*;
 
@@ -27,6 +28,24 @@ fn rdkafka_06_keys_go_to_the_partitions_of_librdkafka() {
         wait(producer.send(FutureRecord::<str, ()>::to("t").key(key), LONG)).unwrap().partition
     };
     assert_eq!(["hejsan", "23456"].map(partition), [14, 7]);
+}
+
+#[test]
+fn rdkafka_74_delivery_has_the_timestamp_type_of_its_topic() {
+    let cluster = TestCluster::new(1, 1);
+    let admin = milena::Admin::new(cluster.0.bootstrap_servers()).unwrap();
+    let change = ConfigAlteration::new(ConfigResource::Topic("stamped".into()))
+        .set("message.timestamp.type", "LogAppendTime");
+    cluster.0.create_topic("stamped", 1, 1).unwrap();
+    wait(admin.incremental_alter_configs([change])).unwrap().one().unwrap();
+
+    let producer: FutureProducer = cluster.config(&[]).create().unwrap();
+    let timestamp = |topic| {
+        let record = FutureRecord::<str, str>::to(topic).timestamp(7);
+        wait(producer.send(record, LONG)).unwrap().timestamp
+    };
+    assert_eq!(timestamp("t"), Timestamp::CreateTime(7));
+    assert!(matches!(timestamp("stamped"), Timestamp::LogAppendTime(8..)));
 }
 
 #[test]
