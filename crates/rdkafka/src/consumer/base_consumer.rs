@@ -487,6 +487,13 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             }
         }
 
+        // An offset does take effect for a partition that the program already has from its group.
+        if !is_for_callback && !self.core.subscription.lock().is_empty() {
+            let assignment = self.core.assignment.lock();
+            let new = added.offsets().filter(|(name, _)| !assignment.partitions.contains_key(name));
+            self.core.warn_of_lost_offset(new);
+        }
+
         self.core.change_assignment(|_| replaces, added)
     }
 

@@ -95,7 +95,10 @@ impl ConsumerCore {
         _ = client.group.set(consumer.control());
         client.start_events(core.group().consumer().client());
         client.spawn(Arc::clone(&core).report_missing_partitions());
-        if !config.flag("allow.auto.create.topics") {
+
+        // With KIP-848, librdkafka leaves a missing topic to the coordinator, and reports nothing.
+        let is_classic = core.group().config().protocol == GroupProtocol::Classic;
+        if is_classic && !config.flag("allow.auto.create.topics") {
             client.spawn(Arc::clone(&core).report_missing_topics());
         }
 
@@ -275,6 +278,7 @@ impl ConsumerCore {
         // A subscription replaces a manual assignment. But if a rebalance callback still waits for
         // the program's change, only the program may unassign the partitions.
         if !self.is_managed() && !self.awaits_assignment_change.load(Ordering::Acquire) {
+            self.warn_of_lost_offset(self.assignment().offsets());
             self.change_assignment(|_| true, &TopicPartitionList::new())?;
         } else if revokes_all {
             self.group().select(None);
@@ -283,6 +287,22 @@ impl ConsumerCore {
         self.set_subscription(topics, Some(selection));
         self.note_poll();
         Ok(())
+    }
+
+    /// Warns if one of these manually assigned partitions has an offset, which a subscription
+    /// discards. librdkafka reads from that offset until its first rebalance.
+    pub(super) fn warn_of_lost_offset<'a>(
+        &self,
+        mut assigned: impl Iterator<Item = (&'a TopicPartition, Offset)>,
+    ) {
+        let is_explicit = |start| !matches!(start, Offset::Invalid | Offset::Stored);
+        if let Some((name, _)) = assigned.find(|&(_, start)| is_explicit(start)) {
+            self.events.push(ClientEvent::Reason(format!(
+                "the offset that `assign` has set for {name} is lost when the group assigns that \
+                 partition, because the consumer also subscribes: set it in `pre_rebalance`, or \
+                 do not subscribe"
+            )));
+        }
     }
 
     pub(super) fn unsubscribe(&self) {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use rdkafka::consumer::base_consumer::PartitionQueue;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::producer::Producer as _;
+use rdkafka::producer::{BaseRecord, Producer as _};
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use rdkafka::{ClientContext, Offset, TopicPartitionList};
+use rdkafka::{ClientContext, Message as _, Offset, TopicPartitionList};
 
 use crate::support::*;
 
@@ -118,6 +118,54 @@ fn rdkafka_31_close_ends_without_brokers() {
     cluster.0.broker_down(-1).unwrap();
     consumer.close_queue().unwrap();
     assert_eventually(|| consumer.poll(SHORT).is_none() && consumer.closed());
+}
+
+#[test]
+fn rdkafka_72_member_with_the_consumer_protocol_waits_for_a_missing_topic() {
+    let cluster = TestCluster::new(1, 1);
+    cluster.fill(1, 1, 1);
+    let properties =
+        [("group.protocol", "consumer"), ("topic.metadata.refresh.interval.ms", "100")];
+    let consumer: BaseConsumer = cluster.config(&properties).create().unwrap();
+    consumer.subscribe(&["t", "new"]).unwrap();
+
+    // The consumer asks for both topics together, so it now knows that one of them is missing.
+    assert_eq!(next_offset(&consumer), 0);
+
+    cluster.0.create_topic("new", 1, 1).unwrap();
+    let producer = cluster.producer(&[]);
+    producer.send(BaseRecord::<str, str>::to("new").payload("first")).unwrap();
+    producer.flush(LONG).unwrap();
+    assert_eq!(consumer.poll(LONG).unwrap().unwrap().topic(), "new");
+}
+
+#[test]
+fn rdkafka_73_offset_that_a_subscription_discards_causes_a_warning() {
+    for subscribes_first in [false, true] {
+        for start in [Offset::Offset(6), Offset::Invalid] {
+            let cluster = TestCluster::new(1, 1);
+            cluster.fill(1, 9, 1);
+            let consumer = cluster.consumer(0, &[]);
+            if subscribes_first {
+                consumer.subscribe(&["t"]).unwrap();
+            }
+            consumer.assign(&list(1, start)).unwrap();
+            if !subscribes_first {
+                consumer.subscribe(&["t"]).unwrap();
+            }
+
+            assert_eq!(next_offset(&consumer), 0);
+            let log = consumer.context().log.lock().clone();
+            let has_warned = log.contains("Warning FAIL: the offset that `assign` has set for t-0");
+            assert_eq!(has_warned, start != Offset::Invalid, "{subscribes_first}: {log}");
+
+            // Now that the group has assigned the partition, an offset takes effect.
+            consumer.context().log.lock().clear();
+            consumer.assign(&list(1, Offset::Offset(6))).unwrap();
+            assert_eq!(next_offset(&consumer), 6);
+            assert!(!consumer.context().log.lock().contains("`assign`"));
+        }
+    }
 }
 
 #[test]
