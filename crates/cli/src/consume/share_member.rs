@@ -37,6 +37,9 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_RECORDS_MAX: u64 = 500;
 /// The default of max.poll.interval.ms.
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
+/// From this delivery on, the release of a record causes a warning. By default, a group gives a
+/// record up after its fifth delivery.
+const WARNED_DELIVERY_COUNT: i16 = 4;
 
 pub(super) async fn consume(
     global: &Global,
@@ -64,10 +67,16 @@ pub(super) async fn consume(
         setting(global, args, "max.poll.interval.ms").and_then(|millis| millis.parse().ok());
     let max_poll_interval = millis.map_or(POLL_INTERVAL_MAX, Duration::from_millis);
     let member = ShareMember { admin, group, args, max_poll_interval };
-    let reading = Box::pin(member.read(&mut consumer, printer));
+    let mut warning = None;
+    let reading = Box::pin(member.read(&mut consumer, printer, &mut warning));
     let read = read_until_stopped(reading, args, stop).await;
 
+    // Close first, because standard error may be the same full pipe as the output.
     let closed = consumer.close(CLOSE_TIMEOUT).await;
+    if let Some(warning) = warning {
+        say(&warning);
+    }
+
     let outcome = read?;
     closed?;
     Ok(outcome)
@@ -106,6 +115,20 @@ fn subscribe(
     Ok(consumer)
 }
 
+/// Returns a warning if the group may soon give up some of these records, which are released.
+fn release_warning(released: &[ShareRecord]) -> Option<String> {
+    let is_at_risk = |record: &&ShareRecord| record.delivery_count >= WARNED_DELIVERY_COUNT;
+    let first = released.iter().find(is_at_risk)?;
+    let total = released.iter().filter(is_at_risk).count();
+    let records = if total == 1 { "record was" } else { "records were" };
+    Some(format!(
+        "{total} {records} released without being printed after {WARNED_DELIVERY_COUNT} or more \
+         deliveries, starting with offset {} of {}-{}; the group gives a record up at its \
+         share.delivery.count.limit (5 by default), so use -X max.poll.records=1 for a slow reader",
+        first.offset, first.topic, first.partition
+    ))
+}
+
 struct ShareMember<'a> {
     admin: Admin,
     group: &'a str,
@@ -115,10 +138,13 @@ struct ShareMember<'a> {
 }
 
 impl ShareMember<'_> {
+    /// Sets `warning` to the [`release_warning`] for the records that it leaves unprinted, also if
+    /// this future is dropped.
     async fn read(
         &self,
         consumer: &mut ShareConsumer,
         mut printer: Printer<'_>,
+        warning: &mut Option<String>,
     ) -> anyhow::Result<Outcome> {
         let ends = if self.args.exits_at_end() { Some(self.end_offsets().await?) } else { None };
         self.prepare_start().await?;
@@ -145,6 +171,7 @@ impl ShareMember<'_> {
                         committed_at: Instant::now(),
                         max_poll_interval: self.max_poll_interval,
                         refused: BTreeSet::new(),
+                        warning,
                     };
                     printer.print_shared(&records, &mut membership).await?;
                     printed_at = Instant::now();
@@ -250,6 +277,14 @@ struct PrintingShareMember<'a> {
     /// The partitions in which an acknowledgement has failed. Their locks are lost, or the broker
     /// refuses to renew them, so each further renewal would only repeat the warning.
     refused: BTreeSet<TopicPartition>,
+    warning: &'a mut Option<String>,
+}
+
+impl Drop for PrintingShareMember<'_> {
+    /// Records are left only if the command ends, and its close then releases them.
+    fn drop(&mut self) {
+        *self.warning = release_warning(&self.records[self.accepted..]);
+    }
 }
 
 impl PrintingShareMember<'_> {
@@ -296,6 +331,9 @@ impl Membership for PrintingShareMember<'_> {
         {
             // The last lock has ended just before the poll.
             records.iter().for_each(ShareRecord::release);
+            if let Some(warning) = release_warning(&records) {
+                say(&warning);
+            }
         }
         Ok(true)
     }

@@ -17,6 +17,20 @@ fn only_printed_records_are_accepted() {
     assert_eq!(sandbox.ok(&words("consume --share-group q -t t -e")), "");
 }
 
+/// Each run fetches all records that are left, prints one, and releases the others.
+#[test]
+fn command_14_fourth_release_of_a_record_causes_a_warning() {
+    let sandbox = with_ten_records();
+    for run in 1..=4 {
+        let line = "consume --share-group q -t t -o beginning -c 1 -X max.poll.records=100";
+        let finished = sandbox.run(&words(line));
+        let has_warned = finished.stderr.contains("released without being printed");
+        assert_eq!(has_warned, run == 4, "{finished:?}");
+        assert_eq!(finished.stderr.contains("offset 4 of t-0"), run == 4, "{finished:?}");
+        assert_eq!(finished.ok(), format!("{}\n", run - 1));
+    }
+}
+
 #[test]
 fn share_42_new_group_says_that_it_skips_old_records() {
     let sandbox = with_ten_records();
