@@ -116,7 +116,7 @@ impl Fixture {
     }
 
     async fn wait_for_commits(&self, group: &str) -> Result<()> {
-        self.cluster.wait_for_group(group).caught_up().timeout(LIMIT).await?;
+        self.cluster.wait_for_group(group).members(1).caught_up().timeout(LIMIT).await?;
         Ok(())
     }
 

@@ -216,7 +216,11 @@ export class KafkaCluster implements AsyncDisposable {
     return parseRecords(await this.#call("wait-for-records", { topic, count, ...options }));
   }
 
-  /** Waits for a number of members, or for commits of all records. By default: for a stable group. */
+  /**
+   * Waits for a number of members, or for commits of all records. By default: for a stable group.
+   *
+   * `caughtUp` also holds for a group whose members have died, unless you give `members` too.
+   */
   async waitForGroup(group: string, options?: WaitOptions & { members?: number; caughtUp?: boolean }): Promise<Group> {
     return withCamelCase((await this.#call("wait-for-group", { group, ...options })).group);
   }

@@ -64,9 +64,12 @@ export interface PlayOptions {
 export interface ReportOptions {
   /** Maps a topic to the topic that its keys must reach. */
   expectKeys?: Record<string, string>;
-  /** Fail for records that were written twice. */
+  /** Fail for records that were written twice. Reprocessed output is seen only with `expectKeys`. */
   exactlyOnce?: boolean;
-  /** Fail for a longer stall. */
+  /**
+   * Fail for a longer stall. Only pauses that end count, so a consumer that hangs for good passes: call
+   * `waitForGroup` with `members` and `caughtUp` before the report.
+   */
   maxStallMs?: number;
 }
 

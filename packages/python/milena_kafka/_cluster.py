@@ -317,6 +317,8 @@ class KafkaCluster:
     ) -> Group:
         """Waits for a number of members, or for commits of all records. By default: for a stable
         group. Members get up to 3 s to find their positions, so that they miss no later record.
+
+        `caught_up` also holds for a group whose members have died, unless you give `members` too.
         """
         __tracebackhide__ = True
         return wait(self._group(group, members, caught_up, timeout))
@@ -565,8 +567,11 @@ class KafkaCluster:
         """Returns the findings since the start. `expect_keys` maps a topic to the topic that its
         keys must reach.
 
-        Records that were written twice fail only with `exactly_once`, and stalls only above
-        `max_stall`.
+        Records that were written twice fail only with `exactly_once`, which sees reprocessed output
+        only with `expect_keys`.
+
+        Stalls fail only above `max_stall`. Only pauses that end count, so a consumer that hangs for
+        good passes: call `wait_for_group` with `members` and `caught_up` before the report.
         """
         pairs = [f"{source}:{sink}" for source, sink in (expect_keys or {}).items()]
         fields = {

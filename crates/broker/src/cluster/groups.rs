@@ -68,7 +68,8 @@ pub struct GroupOffset {
 }
 
 impl GroupStatus {
-    /// Whether the group reads a topic, and has committed all of its records.
+    /// Whether the group reads a topic, and has committed all of its records. That can also hold
+    /// for a group whose members have died, so check [`members`](Self::members) too.
     #[must_use]
     pub fn is_caught_up(&self) -> bool {
         !self.offsets.is_empty() && self.offsets.iter().all(|offset| offset.is_caught_up)

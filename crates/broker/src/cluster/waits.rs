@@ -151,7 +151,10 @@ impl<'a> IntoFuture for RecordsWait<'a> {
 }
 
 impl GroupWait<'_> {
-    /// Waits until the group has committed all records of its topics. It needs no members for that.
+    /// Waits until the group has committed all records of its topics.
+    ///
+    /// That also holds for a group whose members have died, because its topics are then only those
+    /// with a commit. So add [`members`](Self::members) while the service should be running.
     pub fn caught_up(mut self) -> Self {
         self.is_caught_up = true;
         self

@@ -68,12 +68,19 @@ impl ReportRequest<'_> {
     }
 
     /// Makes records that were written twice fail the report.
+    ///
+    /// On its own, this finds only the duplicates of a producer's retries. Output that a service
+    /// writes again after it has reprocessed its input is seen only with
+    /// [`expect_keys`](Self::expect_keys).
     pub fn exactly_once(mut self) -> Self {
         self.expected.is_exactly_once = true;
         self
     }
 
     /// Makes a longer stall fail the report.
+    ///
+    /// Only pauses that end count, so a consumer that hangs for good passes. Before the report,
+    /// [wait for its group](EmbeddedCluster::wait_for_group) with `members` and `caught_up`.
     pub fn max_stall(mut self, limit: Duration) -> Self {
         self.expected.max_stall = Some(limit);
         self

@@ -313,7 +313,10 @@ public final class KafkaCluster implements AutoCloseable {
     return waitForGroup(group, members, false, timeout);
   }
 
-  /** Waits until a group has committed all records. */
+  /**
+   * Waits until a group has committed all records. That also holds for a group whose members have
+   * died, so prefer {@link #waitForCaughtUp(String, int)} while the service should be running.
+   */
   public Group waitForCaughtUp(String group) {
     return waitForCaughtUp(group, null);
   }
@@ -321,6 +324,16 @@ public final class KafkaCluster implements AutoCloseable {
   /** The same with a timeout. */
   public Group waitForCaughtUp(String group, Duration timeout) {
     return waitForGroup(group, null, true, timeout);
+  }
+
+  /** Waits until a group has this number of members, and has committed all records. */
+  public Group waitForCaughtUp(String group, int members) {
+    return waitForCaughtUp(group, members, null);
+  }
+
+  /** The same with a timeout. */
+  public Group waitForCaughtUp(String group, int members, Duration timeout) {
+    return waitForGroup(group, members, true, timeout);
   }
 
   /** Returns the leader, when it is not this broker. */

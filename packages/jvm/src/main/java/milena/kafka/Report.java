@@ -42,13 +42,19 @@ public record Report(
       return this;
     }
 
-    /** No record may be written twice. */
+    /**
+     * No record may be written twice. Output that a service writes again after it has reprocessed
+     * its input is seen only with {@link #expectKeys}.
+     */
     public Demands exactlyOnce() {
       fields.put("exactly_once", true);
       return this;
     }
 
-    /** No client may stall for longer. */
+    /**
+     * No client may stall for longer. Only pauses that end count, so a consumer that hangs for good
+     * passes: call {@link KafkaCluster#waitForCaughtUp(String, int)} before the report.
+     */
     public Demands maxStall(Duration limit) {
       fields.put("max_stall_ms", limit.toMillis());
       return this;

@@ -98,6 +98,7 @@ class QuickTest {
       assertEquals(
           List.of(new Group.Offset("orders", 0, 1L, 1, true)),
           kafka.waitForCaughtUp("billing").offsets());
+      assertEquals(1, kafka.waitForCaughtUp("billing", 1).members().size());
     }
     assertEquals("billing", kafka.group("billing").id());
     assertEquals(List.of("billing"), kafka.groups());

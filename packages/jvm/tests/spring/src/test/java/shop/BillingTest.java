@@ -29,7 +29,7 @@ class BillingTest {
     kafka.waitForMembers("billing", 1);
     try (Fault crash = kafka.kill(kafka.leader("invoices", 0))) {
       kafka.produce("orders", "ada", "tea");
-      kafka.waitForCaughtUp("billing");
+      kafka.waitForCaughtUp("billing", 1);
       assertThat(kafka.records("invoices"))
           .anyMatch(one -> one.valueAsString().equals("invoice for tea"));
     }
@@ -44,7 +44,7 @@ class BillingTest {
       Thread.sleep(50);
     }
     play.join();
-    kafka.waitForCaughtUp("billing");
+    kafka.waitForCaughtUp("billing", 1);
     kafka.report(Report.demands().expectKeys("orders", "invoices")).assertClean();
   }
 }
