@@ -164,6 +164,20 @@ impl OwnedPartitions {
         self.resume_points = points.into_iter().collect();
     }
 
+    /// Keeps the resume points of the partitions that are being added, because their assignment is
+    /// tried again.
+    fn take_back_resume_points(&mut self, turn: &ConsumerTurn<'_>) {
+        for partition in &self.changing {
+            let start = turn
+                .state
+                .buffer
+                .with_offsets(partition, |offsets| offsets.inherited_start(Uuid::ZERO));
+            if let Some(start) = start.flatten() {
+                self.resume_points.insert(partition.clone(), start);
+            }
+        }
+    }
+
     pub(super) fn forget_resume_points(&mut self) {
         self.resume_points.clear();
     }
@@ -246,6 +260,7 @@ impl OwnedPartitions {
                     if self.config.protocol == GroupProtocol::Consumer
                         && self.channel.lock().has_callback_failed
                     {
+                        self.take_back_resume_points(turn);
                         self.remove_changing(turn);
                     }
                     self.channel.open(std::mem::take(&mut self.changing));

@@ -234,6 +234,18 @@ fn consumer_103_seek_has_priority() {
     }
 }
 
+/// With KIP-848, the member drops the partitions of a failed callback, and assigns them again.
+#[test]
+fn consumer_103_position_survives_a_failed_assigned_callback() {
+    let mut world = busy_listener(&[ASSIGNED]);
+    outage(&mut world);
+
+    let event = world.enter_callback();
+    assert_eq!(event, RebalanceEvent::Assigned(vec![partition(0)]));
+    world.members[0].handle.complete_rebalance_event(&event, false);
+    assert_eq!(read(&mut world), Vec::from_iter(13..18));
+}
+
 /// The metadata may have the old id, the new one, or none when the coordinator answers.
 #[test]
 fn consumer_103_position_is_not_used_in_a_recreated_topic() {
