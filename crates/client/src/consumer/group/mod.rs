@@ -322,7 +322,8 @@ impl GroupConsumer {
     /// Commits all records that `poll` has returned, and waits for the response. If you
     /// [store](Self::store) offsets, it commits only those.
     ///
-    /// If this future is dropped while it waits, the offsets may still be committed.
+    /// If this future is dropped while it waits, or if the call times out, the offsets may still be
+    /// committed.
     ///
     /// # Errors
     /// [`ErrorKind::CommitFailed`] if partitions have moved to other members, which then get the
