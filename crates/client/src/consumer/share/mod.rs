@@ -237,6 +237,9 @@ impl ShareConsumer {
     /// It accepts no record implicitly: call [`commit`](Self::commit) first for that. If this
     /// future is dropped, the close continues in the background.
     ///
+    /// Each release costs a record one of its delivery attempts. So many restarts of a slow member,
+    /// or many members that close together, can lose records, as with Java.
+    ///
     /// # Errors
     /// Like [`commit`](Self::commit).
     pub async fn close(self, timeout: Duration) -> Result<()> {
