@@ -162,6 +162,11 @@ impl serde::de::Error for Error {
         }
         Self::invalid_record(format_args!("invalid type: {found}, expected {expected}"))
     }
+
+    fn invalid_length(length: usize, expected: &dyn Expected) -> Self {
+        REJECTED_SEQUENCES.set(REJECTED_SEQUENCES.get().wrapping_add(1));
+        Self::invalid_record(format_args!("invalid length {length}, expected {expected}"))
+    }
 }
 
 impl serde::ser::Error for Error {

@@ -128,7 +128,8 @@ impl AvroSchema {
             if input.has_buffered_decimal && REJECTED_SEQUENCES.get() != rejected_before {
                 return Err(Error::invalid_record(
                     "the data has a decimal under `flatten`, `untagged` or `tag`, and a Rust type \
-                     there does not accept a sequence of bytes: use `Vec<u8>` or `serde_bytes`",
+                     there does not accept a sequence: read the decimal as `Vec<u8>` or with \
+                     `serde_bytes`, and put the variant for sequences first in each `untagged` enum",
                 ));
             }
             Ok(value)

@@ -499,6 +499,7 @@ fn schemas_13_decimal_that_serde_buffers_is_read_as_bytes_or_refused() -> TestRe
         assert_error(read::<Untagged<String>>(&decimal, data), "did not match any variant");
         assert_error(read::<Flat<Option<Money<String>>>>(&row, data), "has a decimal");
         assert_error(read::<Flat<Option<Money<f64>>>>(&row, data), "has a decimal");
+        assert_error(read::<Flat<Option<Money<[u8; 4]>>>>(&row, data), "has a decimal");
 
         // A program that does not know the field still reads the record.
         read::<Flat<()>>(&row, data)?;
