@@ -152,6 +152,7 @@ fn area_of(section: &Section, cell: &Cell<'_>) -> &'static str {
         "latency" => "latency and CPU time at low rates",
         "links" | "narrow-links" => "some cases on distant or slow links",
         "stall" => "recovery from a stalled broker",
+        "first-ack" => "startup with a dead bootstrap host",
         "round-trips" => "round trips at startup",
         "three-brokers" => "producing to three brokers",
         "variations" => "other record sizes or settings",
