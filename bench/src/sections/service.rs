@@ -26,6 +26,9 @@ are due. It notices each result as it arrives, and the latencies of the first se
 through a proxy, and has no TLS. In its first round trip, Milena has only one batch of each partition in flight, so some of the records that
 do not count take two round trips. The same happens [after each pause](limits.md#producers-and-transactions).
 
+librdkafka puts only one partition into each Produce request, and with idempotence it has at most five requests in flight. So it needs about
+ten round trips to serve 48 partitions once, which explains its latency at 200 ms and adds to its costs with 2,000 partitions.
+
 The consumers read in a group what Milena writes at the same time with zstd. Their CPU time includes their start.",
     columns: &[
         ("rec_per_s", "records/s"),
