@@ -47,7 +47,8 @@ the order is fixed and Milena is first, and a slow peer can still be running whe
 
 In \"two loops\", one producer writes to healthy partitions and to those of [a host that dies](#a-host-dies). Its topic has two replicas,
 because with three, every partition has a replica on the dead host. The rate is the mean of the 20 s after the fault, so it hides a short dip
-that the client makes up for.
+that the client makes up for. The worst second is in `docs/results/two-loops.json` in the repository, and does not count among the figures in
+which a peer is ahead.
 ";
 
 /// README.md and docs/broker-dies.md show this plot too.

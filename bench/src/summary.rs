@@ -70,7 +70,7 @@ pub fn sentences(saved: &Saved) -> String {
     let kafka_start_s = figure(["broker-start", embedded::KAFKA_START, "ms"], "kafka") / 1e3;
     [
         format!(
-            "**The work of a service.** With [keyed, compressed JSON of 1 kB over \
+            "**The work of a service.** With [keyed, compressed JSON of 1 kB, mostly over \
             TLS](benchmark-results.md#the-work-of-a-service), Milena needs {} of the CPU time of \
             the better of franz-go and librdkafka, depending on the case. A task that awaits each \
             record sends {} a second, and {} with the better of those two.",
